@@ -46,21 +46,22 @@ let package = Package(
             name: "CCompression", providers: [.apt(["zlib1g-dev", "libbrotli-dev", "libzstd-dev"])]),
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
+        .target(name: "VirtualIP", dependencies: ["Raft", "Posix", "CLinux"], swiftSettings: strict),
         .target(
             name: "Gateway",
-            dependencies: ["Raft", "TLS", "Posix", "CLinux", "CCompression", "CCrypt", "CNGHTTP2", "COpenSSL"],
+            dependencies: ["VirtualIP", "Raft", "TLS", "Posix", "CLinux", "CCompression", "CCrypt", "COpenSSL"],
             resources: [
                 .embedInCode("Admin/Dashboard/dashboard.html"), .embedInCode("Admin/Dashboard/dashboard.css"),
                 .embedInCode("Admin/Dashboard/dashboard.js"),
             ], swiftSettings: strict,
             // By their files' names, as the linker would rather take the shared ones, which machines of users lack.
             linkerSettings: [
-                .linkedLibrary(":libnghttp2.a"), .linkedLibrary(":libcrypt.a"), .linkedLibrary(":libz.a"),
-                .linkedLibrary(":libzstd.a"), .linkedLibrary(":libbrotlienc.a"), .linkedLibrary(":libbrotlidec.a"),
+                .linkedLibrary(":libcrypt.a"), .linkedLibrary(":libz.a"), .linkedLibrary(":libzstd.a"),
+                .linkedLibrary(":libbrotlienc.a"), .linkedLibrary(":libbrotlidec.a"),
                 .linkedLibrary(":libbrotlicommon.a"),
             ]),
         .target(
-            name: "gwnode", dependencies: ["CLinux", "Gateway", "Raft", "TLS", "Posix"], exclude: ["Main"],
+            name: "gwnode", dependencies: ["CLinux", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"], exclude: ["Main"],
             swiftSettings: strict),
         .executableTarget(
             name: "gwnode-main", dependencies: ["gwnode"], path: "Sources/gwnode/Main", swiftSettings: strict,
@@ -68,7 +69,7 @@ let package = Package(
 
         .target(name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation", swiftSettings: strict),
         .target(
-            name: "SpreadSimulation", dependencies: ["Gateway", "Raft", "Posix"], path: "Tests/SpreadSimulation",
+            name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"], path: "Tests/SpreadSimulation",
             swiftSettings: strict),
         .executableTarget(
             name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Soak", swiftSettings: strict),
@@ -88,20 +89,24 @@ let package = Package(
             swiftSettings: test),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: test),
         .testTarget(
+            name: "VirtualIPTests",
+            dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP"],
+            swiftSettings: test),
+        .testTarget(
             name: "GatewayTests",
             dependencies: [
                 "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "Gateway", "Namespaces",
-                "NameServer", "Raft", "SpreadSimulation", "TLS", "Posix",
+                "NameServer", "Raft", "TLS", "Posix", "VirtualIP",
             ],
-            swiftSettings: test),
+            swiftSettings: test, linkerSettings: [.linkedLibrary(":libnghttp2.a")]),
         .testTarget(
-            name: "gwnodeTests", dependencies: ["CLinux", "gwnode", "Gateway", "Raft", "TLS", "Posix"],
+            name: "gwnodeTests", dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"],
             swiftSettings: test),
         .testTarget(
             name: "ClusterTests", dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Posix", "gwnode"],
             swiftSettings: test),
         .testTarget(
-            name: "NetworkTests", dependencies: ["CLinux", "Gateway", "Namespaces", "Posix"],
+            name: "NetworkTests", dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "VirtualIP"],
             exclude: ["random-faults"], swiftSettings: test),
     ]
 )

@@ -120,7 +120,7 @@ private let leaseMutants = [
         mutated: """
                     if MUTANT {
                         for peer in leadership?.peers ?? [] { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
-                        if let heir = leadership?.handover?.target { send(.campaignNow(CampaignNow(term: term)), to: heir) }
+                        if let nextLeader = leadership?.handover?.target { send(.campaignNow(CampaignNow(term: term)), to: nextLeader) }
                     } else {
                         leadership?.leaseSurrendered = true
                     }

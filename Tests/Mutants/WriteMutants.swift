@@ -14,7 +14,7 @@ enum WriteMutants {
             exit(2)
         }
         let (project, output) = (CommandLine.arguments[1], CommandLine.arguments[2])
-        for folder in ["Sources/Raft", "Sources/Gateway", "Sources/Hunt", "Tests"] {
+        for folder in ["Sources/Raft", "Sources/VirtualIP", "Sources/Hunt", "Tests"] {
             try makeDirectories(output + "/" + folder)
         }
         for folder in ["Sources/CLinux", "Sources/Posix", "Tests/Simulation", "Tests/SpreadSimulation"] {
@@ -24,11 +24,11 @@ enum WriteMutants {
         for folder in ["Core", "Coding", "Storage"] {
             try copy(project + "/Sources/Raft/" + folder, to: output + "/Sources/Raft")
         }
-        let addresses = project + "/Sources/Gateway/VirtualIP"
-        try copy(addresses + "/Spread", to: output + "/Sources/Gateway")
-        try copy(addresses + "/Guard", to: output + "/Sources/Gateway", only: ["GuardIdentity.swift"])
+        let addresses = project + "/Sources/VirtualIP"
+        try copy(addresses + "/Spread", to: output + "/Sources/VirtualIP")
+        try copy(addresses + "/Guard", to: output + "/Sources/VirtualIP", only: ["GuardIdentity.swift"])
         try copy(
-            addresses, to: output + "/Sources/Gateway",
+            addresses + "/Claim", to: output + "/Sources/VirtualIP",
             only: [
                 "AddressTrouble.swift", "Resignations.swift", "VirtualIPClaim.swift", "VirtualIPManager.swift",
                 "VirtualIPProvider.swift",
@@ -103,9 +103,9 @@ enum WriteMutants {
                 .target(
                     name: "Simulation", dependencies: ["Raft", "Posix"], path: "Tests/Simulation",
                     swiftSettings: settings),
-                .target(name: "Gateway", dependencies: ["Raft", "Posix"], swiftSettings: settings),
+                .target(name: "VirtualIP", dependencies: ["Raft", "Posix"], swiftSettings: settings),
                 .target(
-                    name: "SpreadSimulation", dependencies: ["Gateway", "Raft", "Posix"],
+                    name: "SpreadSimulation", dependencies: ["VirtualIP", "Raft", "Posix"],
                     path: "Tests/SpreadSimulation", swiftSettings: settings),
                 .executableTarget(
                     name: "hunt", dependencies: ["Simulation", "SpreadSimulation", "Raft", "Posix"],

@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// What befalls nodes and network.
 extension SpreadSimulation {

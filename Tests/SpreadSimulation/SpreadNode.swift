@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// A machine whose kernel answers on an address until the end that it was told, whatever its processes do.
 final class GatedMachine: VirtualIPProvider {

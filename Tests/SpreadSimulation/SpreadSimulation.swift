@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// A cluster that spreads addresses, in one thread and from one seed: the real core, the real decisions and the real
 /// keeper of addresses, over a simulated network, disks, clocks, guards and kernel gates. Nodes crash, are stopped, cut

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// What two processes of a node say to each other while one takes the other's place, each in one datagram.
 package enum UpgradeMessage: Hashable, Sendable {
@@ -17,7 +18,7 @@ package enum UpgradeMessage: Hashable, Sendable {
     case listeners(SocketAddress)
     /// The lock of the data directory, the sockets of Raft and of the admin API come along, then that on which guards are
     /// heard if there is one, then those of `PassedGuard` if there is a guard.
-    case estate(UpgradeEstate)
+    case state(PassedState)
     /// Connections of clients come along, with what was received of each and not used.
     case connections(unread: [[UInt8]])
 
@@ -54,9 +55,9 @@ package enum UpgradeMessage: Hashable, Sendable {
             writer.write(address.ip.high)
             writer.write(address.ip.low)
             writer.write(address.port)
-        case .estate(let estate):
+        case .state(let state):
             writer.write(UInt8(9))
-            estate.write(to: &writer)
+            state.write(to: &writer)
         case .connections(let unread):
             writer.write(UInt8(10))
             writer.write(list: unread) { $0.write(bytes: $1) }
@@ -78,7 +79,7 @@ package enum UpgradeMessage: Hashable, Sendable {
         case 8:
             let ip = IPAddress(high: try reader.read(), low: try reader.read())
             self = .listeners(SocketAddress(ip: ip, port: try reader.read()))
-        case 9: self = .estate(try UpgradeEstate(from: &reader))
+        case 9: self = .state(try PassedState(from: &reader))
         case 10:
             self = .connections(
                 unread: try reader.readList("connections", limit: DescriptorChannel.descriptors) {
@@ -133,7 +134,7 @@ package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
         return nil
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         fixed = try reader.readList("settings", limit: 64) { reader throws(DecodingFault) in
             Setting(
                 name: try reader.readText("name", limit: UpgradeMessage.Limit.text),
@@ -143,7 +144,7 @@ package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
         guardVersion = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(list: fixed) { writer, setting in
             writer.write(setting.name)
             writer.write(setting.value)
@@ -154,7 +155,7 @@ package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
 }
 
 /// From where the new process goes on.
-package struct UpgradeEstate: Hashable, Sendable, BinaryCodable {
+package struct PassedState: Hashable, Sendable, BinaryCodable {
     package var continuation: Continuation?
     /// The node knew a leader and, as one, had a quorum.
     package var hadQuorum: Bool
@@ -168,14 +169,14 @@ package struct UpgradeEstate: Hashable, Sendable, BinaryCodable {
         self.watch = watch
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         continuation = try reader.read(UInt8.self) == 1 ? try Continuation(from: &reader) : nil
         hadQuorum = try reader.read(UInt8.self) == 1
         hasNotices = try reader.read(UInt8.self) == 1
         watch = try reader.readOptional("guard")
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(UInt8(continuation == nil ? 0 : 1))
         continuation?.write(to: &writer)
         writer.write(UInt8(hadQuorum ? 1 : 0))
@@ -224,7 +225,7 @@ extension Continuation {
 }
 
 extension Borrowed: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             grant: GrantID(term: Term(try reader.read()), round: try reader.read()),
             rights: try reader.readList("rights", limit: GatewayConfiguration.Limit.virtualAddresses) {
@@ -233,7 +234,7 @@ extension Borrowed: BinaryCodable {
             validUntil: Instant(nanoseconds: try reader.read()))
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(grant.term.number)
         writer.write(grant.round)
         writer.write(list: rights) { writer, right in

@@ -1,7 +1,7 @@
 import Posix
 
 extension AddressTrouble: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         address = IPAddress(high: try reader.read(), low: try reader.read())
         let offset = reader.offset
         guard let kind = Kind(rawValue: try reader.read()) else { throw .invalid(what: "trouble", offset: offset) }
@@ -9,7 +9,7 @@ extension AddressTrouble: BinaryCodable {
         detail = try reader.readText("detail", limit: Limit.detailBytes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(address.high)
         writer.write(address.low)
         writer.write(kind.rawValue)

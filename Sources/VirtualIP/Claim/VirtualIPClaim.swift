@@ -11,6 +11,9 @@ import Raft
 /// - Resignations get rare while no node can hold the addresses for long: see `Resignations`.
 /// - An address is announced twice when it is claimed and again after `announcementOffsets`.
 package struct VirtualIPClaim: Hashable, Sendable {
+    /// Of one cluster.
+    package static let addressLimit = 16
+
     /// What the decision depends on, as it is at `now`.
     package struct Conditions: Hashable, Sendable {
         package var now: Instant

@@ -30,7 +30,7 @@ package protocol AddressKeeper: AnyObject {
     /// nil when it is due for that.
     func extended(to lease: Lease) -> Instant?
     /// Another process of this node goes on with the addresses: they stay as they are when this keeper ends.
-    func leaveToSuccessor()
+    func leaveToNewProcess()
 }
 
 extension AddressKeeper {
@@ -102,7 +102,7 @@ package final class VirtualIPManager: AddressKeeper {
 
     private var isLeft = false
 
-    package func leaveToSuccessor() { isLeft = true }
+    package func leaveToNewProcess() { isLeft = true }
 
     /// Whoever lets go of the manager, in whatever error, gives the addresses up.
     deinit {

@@ -21,13 +21,13 @@ package struct FitnessJudge: Hashable, Sendable {
 
     /// - Parameters:
     ///   - nodes: Those that answer and say how they are.
-    ///   - heirs: Those of them that could lead.
+    ///   - candidates: Those of them that could lead.
     package mutating func judge(
-        _ nodes: [NodeID: Shortcomings], heirs: Set<NodeID>, leader: NodeID?, at now: Instant
+        _ nodes: [NodeID: Shortcomings], candidates: Set<NodeID>, leader: NodeID?, at now: Instant
     ) {
         if let former = self.leader, let leader, leader != former, unfit.contains(former) { movedAt = now }
         self.leader = leader ?? self.leader
-        let least = nodes.filter { heirs.contains($0.key) }.values.min()
+        let least = nodes.filter { candidates.contains($0.key) }.values.min()
         let worse = nodes.filter { node in least.map { $0 < node.value } ?? false }.keys
         worseSince = worseSince.filter { worse.contains($0.key) }
         for node in worse where worseSince[node] == nil { worseSince[node] = now }
@@ -35,11 +35,11 @@ package struct FitnessJudge: Hashable, Sendable {
     }
 
     /// To whom `node` is to hand leadership now; nil while it may keep it.
-    package func heir(
-        of node: NodeID, among nodes: [NodeID: Shortcomings], _ heirs: Set<NodeID>, at now: Instant
+    package func nextHolder(
+        of node: NodeID, among nodes: [NodeID: Shortcomings], _ candidates: Set<NodeID>, at now: Instant
     ) -> NodeID? {
         guard unfit.contains(node), movedAt.map({ now - $0 >= Self.movePause }) ?? true else { return nil }
-        let others = nodes.filter { $0.key != node && heirs.contains($0.key) }
+        let others = nodes.filter { $0.key != node && candidates.contains($0.key) }
         return others.min { ($0.value, $0.key) < ($1.value, $1.key) }?.key
     }
 }

@@ -191,7 +191,7 @@ final class GuardLink: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    func leaveToSuccessor() { state.withLock { $0.isLeft = true } }
+    func leaveToNewProcess() { state.withLock { $0.isLeft = true } }
 
     func pass() -> PassedGuard? {
         isPassing.signal()

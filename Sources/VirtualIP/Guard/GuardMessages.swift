@@ -200,7 +200,7 @@ package enum GuardReport: Hashable, Sendable {
         case 3:
             self = .introduction(
                 speaks: try reader.read(),
-                version: try reader.readText("version", limit: NodeReport.Limit.versionBytes))
+                version: try reader.readText("version", limit: GuardIdentity.versionBytes))
         case 4:
             self = .troubles(
                 try reader.readList(of: AddressTrouble.self, "troubles", limit: AddressTrouble.Limit.count))
@@ -248,7 +248,7 @@ extension BinaryReader {
 
     /// What is held may be on its way out while as many others are configured.
     mutating func readAddresses(_ what: String) throws(DecodingFault) -> [IPAddress] {
-        try readList(what, limit: 2 * GatewayConfiguration.Limit.virtualAddresses) {
+        try readList(what, limit: 2 * VirtualIPClaim.addressLimit) {
             reader throws(DecodingFault) in try reader.readAddress()
         }
     }

@@ -22,10 +22,10 @@ package enum GuardProcess {
         _ = channel.send(GuardReport.introduction(speaks: GuardOrder.version, version: version).encoded())
         do throws(VirtualIPError) {
             let lock = try GuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
-            let bequest = try guardAddresses(of: interface, channel)
+            let orphans = try guardAddresses(of: interface, channel)
             // From here on another guard may work on the interface.
             _ = consume lock
-            bequest?.wait()
+            orphans?.wait()
             return 0
         } catch {
             _ = channel.send(GuardReport.refused(what: error.what, cure: error.cure).encoded())
@@ -36,7 +36,7 @@ package enum GuardProcess {
     /// Returns when they are gone, and nothing of the guard touches the interface any more.
     private static func guardAddresses(
         of interface: String, _ channel: GuardChannel
-    ) throws(VirtualIPError) -> Bequest? {
+    ) throws(VirtualIPError) -> OrphanedConnections? {
         // Before the session, whose threads inherit it.
         takePriority()
         return try GuardSession(interface: interface, channel).serve()
@@ -84,7 +84,7 @@ final class GuardSession {
     private var lastHeld: (addresses: [IPAddress], lease: Lease)?
     /// The gateway ended while it held these addresses or a moment later, and left connections to them.
     private var left: Left?
-    private var bequest: Bequest?
+    private var orphans: OrphanedConnections?
 
     init(interface: String, _ channel: GuardChannel) throws(VirtualIPError) {
         let link = try Self.explaining { () throws(SystemError) in try WakeEventBox() }
@@ -106,10 +106,10 @@ final class GuardSession {
     }
 
     /// - Returns: what the gateway left, until somebody has taken it.
-    func serve() -> Bequest? {
+    func serve() -> OrphanedConnections? {
         while true {
             let next = turn(.now())
-            if isOver { return bequest }
+            if isOver { return orphans }
             var polls = [channel.raw, timer.raw, link.event.raw].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
             }
@@ -140,7 +140,7 @@ final class GuardSession {
         if let due = schedule.due(at: now), let witnesses {
             send(due.cause, of: due.term, to: witnesses)
         }
-        if manager.isClear { bequeath() }
+        if manager.isClear { keepOrphans() }
         resignation = turn.resignation ?? resignation
         if turn.hasChanged || resignation != nil { owesReport = true }
         if owesReport, !isGone { report() }
@@ -251,12 +251,12 @@ extension GuardSession {
     }
 
     /// To be called when the addresses are off: until then the kernel acknowledges what arrives.
-    private func bequeath() {
+    private func keepOrphans() {
         guard let left, let keeper else { return }
         self.keeper = nil
         guard let witnesses, let term = order.lease?.term else { return keeper.stop() }
         do throws(SystemError) {
-            bequest = try Bequest(
+            orphans = try OrphanedConnections(
                 keeper, of: left.addresses, open: left.open, on: interface, by: witnesses, term: term, through: notices
             ) { [relay = left.relay] in relay.connectionsAreThere() }
         } catch {

@@ -40,9 +40,9 @@ package final class GuardedAddresses: AddressKeeper {
 
     deinit { link.stop() }
 
-    package func leaveToSuccessor() { link.leaveToSuccessor() }
+    package func leaveToNewProcess() { link.leaveToNewProcess() }
 
-    /// What the next process of this node needs to go on with the guard, once `leaveToSuccessor` was called; from any
+    /// What the next process of this node needs to go on with the guard, once `leaveToNewProcess` was called; from any
     /// thread but that of the turns. Nil when no guard runs.
     package var pass: @Sendable () -> PassedGuard? { { [link] in link.pass() } }
 

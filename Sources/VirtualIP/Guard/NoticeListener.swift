@@ -8,7 +8,7 @@ package final class NoticeListener: Sendable {
     package enum Arrival: Sendable {
         /// With its sender, to which what concerns it can be said.
         case notice(ReleaseNotice, from: Correspondent)
-        case bequest(BequestNote)
+        case orphanNote(OrphanNote)
     }
 
     /// A guard that can be answered, from the port on which it was heard.
@@ -44,13 +44,13 @@ package final class NoticeListener: Sendable {
         init() throws(SystemError) { event = try WakeEvent() }
     }
 
-    /// `key` finds what a node signs with; `deliver` gets all that is true, on the listener's thread. `inherited`: a socket
+    /// `key` finds what a node signs with; `deliver` gets all that is true, on the listener's thread. `passed`: a socket
     /// that is bound to the address already.
     package init(
-        on address: SocketAddress, inheriting inherited: Int32? = nil, key: @escaping @Sendable (NodeID) -> NoticeKey?,
+        on address: SocketAddress, inheriting passed: Int32? = nil, key: @escaping @Sendable (NodeID) -> NoticeKey?,
         deliver: @escaping @Sendable (Arrival) -> Void
     ) throws(SystemError) {
-        let bound = Bound(try Self.socket(on: address, inheriting: inherited))
+        let bound = Bound(try Self.socket(on: address, inheriting: passed))
         descriptor = bound.descriptor.raw
         let stopping = try Stopping()
         self.stopping = stopping
@@ -59,8 +59,8 @@ package final class NoticeListener: Sendable {
                 while let (bytes, sender) = Datagram.receive(bound.descriptor.raw) {
                     if let notice = ReleaseNotice(bytes, key: key) {
                         deliver(.notice(notice, from: Correspondent(bound, sender)))
-                    } else if let note = BequestNote(bytes, key: key) {
-                        deliver(.bequest(note))
+                    } else if let note = OrphanNote(bytes, key: key) {
+                        deliver(.orphanNote(note))
                     }
                 }
             }
@@ -68,9 +68,9 @@ package final class NoticeListener: Sendable {
     }
 
     private static func socket(
-        on address: SocketAddress, inheriting inherited: Int32?
+        on address: SocketAddress, inheriting passed: Int32?
     ) throws(SystemError) -> FileDescriptor {
-        if let inherited { return FileDescriptor(owning: inherited) }
+        if let passed { return FileDescriptor(owning: passed) }
         let type = Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = Glibc.socket(address.family, type, 0)
         guard raw >= 0 else { throw SystemError("open a UDP socket") }

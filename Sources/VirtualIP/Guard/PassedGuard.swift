@@ -15,7 +15,7 @@ package struct GuardWatch: Hashable, Sendable, BinaryCodable {
         self.identity = identity
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         sequence = try reader.read()
         let report = try GuardReport(decoding: reader.readBytes("report", limit: GuardOrder.Limit.bytes))
         guard case .state(let state) = report else { throw .invalid(what: "report", offset: reader.offset) }
@@ -23,7 +23,7 @@ package struct GuardWatch: Hashable, Sendable, BinaryCodable {
         identity = try GuardIdentity(from: &reader)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(sequence)
         writer.write(bytes: GuardReport.state(state).encoded())
         identity.write(to: &writer)
@@ -31,13 +31,13 @@ package struct GuardWatch: Hashable, Sendable, BinaryCodable {
 }
 
 extension GuardIdentity: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             pid: try reader.read(),
-            version: try reader.readText("version of the guard", limit: NodeReport.Limit.versionBytes))
+            version: try reader.readText("version of the guard", limit: GuardIdentity.versionBytes))
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(pid)
         writer.write(version)
     }

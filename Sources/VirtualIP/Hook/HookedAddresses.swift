@@ -21,7 +21,7 @@ package final class HookedAddresses: AddressKeeper {
 
     /// `onChange` is called from another thread when a turn is due, `noteTroubles` in the turn in which they change.
     package init(
-        _ hook: AddressHook, cluster: String, node: NodeConfiguration.Identity,
+        _ hook: AddressHook, cluster: String, node: NodeID, name: String,
         onChange: @escaping @Sendable () -> Void, noteTroubles: @escaping ([AddressTrouble]) -> Void = { _ in }
     ) throws(VirtualIPError) {
         guard access(hook.command, X_OK) == 0 else {
@@ -35,7 +35,7 @@ package final class HookedAddresses: AddressKeeper {
             runner = try HookRunner(
                 command: hook.command,
                 environment: [
-                    "GWNODE_CLUSTER=\(cluster)", "GWNODE_NODE_ID=\(node.id.number)", "GWNODE_NODE_NAME=\(node.name)",
+                    "GWNODE_CLUSTER=\(cluster)", "GWNODE_NODE_ID=\(node.number)", "GWNODE_NODE_NAME=\(name)",
                 ], onEnd: onChange)
         } catch { throw VirtualIPError("\(error)", cure: error.cure) }
     }
@@ -54,7 +54,7 @@ package final class HookedAddresses: AddressKeeper {
     }
 
     /// The next process claims the addresses once more, which changes nothing where they are.
-    package func leaveToSuccessor() { isLeft = true }
+    package func leaveToNewProcess() { isLeft = true }
 
     package var held: [IPAddress] { wanted.filter { sequences[$0]?.isHeld == true } }
     package var fence: Fence { .lease }

@@ -56,7 +56,7 @@ extension Spreading {
         /// Addresses that are about to leave this node: their clients are to go along, or to be told.
         package var departing: Set<IPAddress> = []
         /// Who holds these next; nil while that is not known.
-        package var heir: NodeID?
+        package var nextHolder: NodeID?
         package var deadline = Instant.distantFuture
     }
 }

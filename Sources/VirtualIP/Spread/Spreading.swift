@@ -100,7 +100,7 @@ package struct Spreading: Hashable, Sendable {
         turn.share = .borrowed(
             lent.filter { !returned.contains($0) }, boot: conditions.raft.lending.boot)
         turn.departing = Set(leaving)
-        turn.heir = conditions.raft.leader
+        turn.nextHolder = conditions.raft.leader
         turn.wish?.returned = returned.map(Right.init)
         if conditions.occupied.isSubset(of: lent) { turn.wish?.settled = borrowed.grant }
         turn.deadline = borrowed.validUntil
@@ -141,7 +141,7 @@ package struct Spreading: Hashable, Sendable {
 
     private func begin(_ conditions: Conditions, _ lease: Lease) -> Lead {
         var lead = Lead(term: lease.term)
-        for (address, loan) in conditions.loans where isOfPredecessor(loan, conditions.raft) {
+        for (address, loan) in conditions.loans where isOfFormerLeader(loan, conditions.raft) {
             lead.ended[address] = loan
         }
         return lead
@@ -170,8 +170,8 @@ package struct Spreading: Hashable, Sendable {
 
     /// Of the leader before this one, which used nothing of it after its lease. A long grant that it had before it led
     /// may last longer than that.
-    private func isOfPredecessor(_ loan: Loan, _ raft: Status) -> Bool {
-        loan.node == raft.lending.predecessor && !loan.isLong
+    private func isOfFormerLeader(_ loan: Loan, _ raft: Status) -> Bool {
+        loan.node == raft.lending.formerLeader && !loan.isLong
     }
 
     private func end(
@@ -188,7 +188,7 @@ package struct Spreading: Hashable, Sendable {
     /// Whether a loan has ended, for the borrower too.
     private func isFree(_ address: IPAddress, _ conditions: Conditions, _ lead: Lead) -> Bool {
         guard let loan = lead.ended[address], !conditions.raft.isClaimed(address) else { return false }
-        return isOfPredecessor(loan, conditions.raft) || conditions.now >= inheritedUntil(loan, conditions.raft)
+        return isOfFormerLeader(loan, conditions.raft) || conditions.now >= inheritedUntil(loan, conditions.raft)
     }
 
     private func grant(_ conditions: Conditions, _ lead: inout Lead, _ turn: inout Turn) {

@@ -2,6 +2,7 @@ import CLinux
 import Gateway
 import Glibc
 import Posix
+import VirtualIP
 
 /// Who has an address, asked as a machine on its network does: by ARP (RFC 826), or by a neighbour solicitation (RFC
 /// 4861). Each question has a mark, the address that it claims to come from, which the answers repeat.

@@ -1,5 +1,5 @@
-import Gateway
 import Testing
+import VirtualIP
 
 @Suite struct KernelSettingsTests {
     /// The kernel uses the higher one of the values for `all` and for the interface.

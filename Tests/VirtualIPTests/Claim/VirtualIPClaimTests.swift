@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private typealias Claim = VirtualIPClaim
 private typealias Action = VirtualIPClaim.Action

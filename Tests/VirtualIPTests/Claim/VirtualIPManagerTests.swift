@@ -1,7 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let one = IPAddress("127.0.0.100")!
 private let two = IPAddress("127.0.0.101")!

@@ -1,7 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let one = NodeID(1)
 private let two = NodeID(2)
@@ -13,55 +13,55 @@ private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds)
 
 @Suite struct FitnessJudgeTests {
     private var judge = FitnessJudge()
-    private let heirs: Set<NodeID> = [one, two, three]
+    private let candidates: Set<NodeID> = [one, two, three]
 
     /// Whether node 1, which leads, is to hand over at that second, and to whom.
-    private mutating func heir(
-        _ second: UInt64, _ nodes: [NodeID: Shortcomings], among heirs: Set<NodeID>? = nil, leader: NodeID = one
+    private mutating func nextHolder(
+        _ second: UInt64, _ nodes: [NodeID: Shortcomings], among candidates: Set<NodeID>? = nil, leader: NodeID = one
     ) -> NodeID? {
-        let heirs = heirs ?? self.heirs
-        judge.judge(nodes, heirs: heirs, leader: leader, at: at(second))
-        return judge.heir(of: leader, among: nodes, heirs, at: at(second))
+        let candidates = candidates ?? self.candidates
+        judge.judge(nodes, candidates: candidates, leader: leader, at: at(second))
+        return judge.nextHolder(of: leader, among: nodes, candidates, at: at(second))
     }
 
     @Test mutating func whoServesWorseForThreeSecondsHandsOver() {
         let nodes = [one: closed, two: well, three: well]
-        #expect(heir(0, nodes) == nil)
-        #expect(heir(2, nodes) == nil && judge.unfit == [])
-        #expect(heir(3, nodes) == two && judge.unfit == [one])
+        #expect(nextHolder(0, nodes) == nil)
+        #expect(nextHolder(2, nodes) == nil && judge.unfit == [])
+        #expect(nextHolder(3, nodes) == two && judge.unfit == [one])
     }
 
     @Test mutating func aMomentDoesNotCount() {
         let nodes = [one: closed, two: well, three: well]
-        #expect(heir(0, nodes) == nil)
-        #expect(heir(2, [one: well, two: well, three: well]) == nil)
-        #expect(heir(3, nodes) == nil)
-        #expect(heir(5, nodes) == nil)
-        #expect(heir(6, nodes) == two)
+        #expect(nextHolder(0, nodes) == nil)
+        #expect(nextHolder(2, [one: well, two: well, three: well]) == nil)
+        #expect(nextHolder(3, nodes) == nil)
+        #expect(nextHolder(5, nodes) == nil)
+        #expect(nextHolder(6, nodes) == two)
     }
 
     /// Somebody has to hold the addresses.
     @Test mutating func whoIsNoWorseThanTheOthersStays() {
-        for second in UInt64(0)...10 { #expect(heir(second, [one: closed, two: closed, three: closed]) == nil) }
+        for second in UInt64(0)...10 { #expect(nextHolder(second, [one: closed, two: closed, three: closed]) == nil) }
         #expect(judge.unfit == [])
-        for second in UInt64(11)...20 { #expect(heir(second, [one: closed]) == nil) }
+        for second in UInt64(11)...20 { #expect(nextHolder(second, [one: closed]) == nil) }
         let drained = [one: closed, two: well]
-        for second in UInt64(21)...30 { #expect(heir(second, drained, among: [one]) == nil) }
+        for second in UInt64(21)...30 { #expect(nextHolder(second, drained, among: [one]) == nil) }
     }
 
     @Test mutating func theAddressesLeaveOnceInFiveMinutes() {
-        _ = heir(0, [one: closed, two: well])
-        #expect(heir(3, [one: closed, two: well]) == two)
+        _ = nextHolder(0, [one: closed, two: well])
+        #expect(nextHolder(3, [one: closed, two: well]) == two)
         // The new holder gets worse, and the former one is well again.
         let turned = [one: well, two: closed]
-        for second in UInt64(4)..<304 { #expect(heir(second, turned, leader: two) == nil) }
-        #expect(heir(304, turned, leader: two) == one)
+        for second in UInt64(4)..<304 { #expect(nextHolder(second, turned, leader: two) == nil) }
+        #expect(nextHolder(304, turned, leader: two) == one)
     }
 
     @Test mutating func nothingMovesBackByItself() {
-        _ = heir(0, [one: closed, two: well])
-        #expect(heir(3, [one: closed, two: well]) == two)
-        for second in UInt64(4)...1000 { #expect(heir(second, [one: well, two: well], leader: two) == nil) }
+        _ = nextHolder(0, [one: closed, two: well])
+        #expect(nextHolder(3, [one: closed, two: well]) == two)
+        for second in UInt64(4)...1000 { #expect(nextHolder(second, [one: well, two: well], leader: two) == nil) }
     }
 
     @Test func whatMattersMostDecides() {

@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 @Suite struct GateTimeoutTests {
     private let now = Instant.zero + .seconds(1)

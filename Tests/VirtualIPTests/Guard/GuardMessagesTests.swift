@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let four = IPAddress("10.0.0.100")!
 private let six = IPAddress("fd00::100")!
@@ -58,7 +59,7 @@ private let six = IPAddress("fd00::100")!
         let peers = (0..<GuardOrder.Limit.witnesses).map { SocketAddress(ip: six, port: UInt16($0)) }
         let order = GuardOrder(
             sequence: 1, lease: nil, isShuttingDown: false,
-            addresses: Array(repeating: six, count: GatewayConfiguration.Limit.virtualAddresses),
+            addresses: Array(repeating: six, count: VirtualIPClaim.addressLimit),
             witnesses: Witnesses(node: NodeID(1), key: .random(), peers: peers))
         #expect(order.encoded().count <= GuardOrder.Limit.bytes)
     }

@@ -1,8 +1,8 @@
 import CLinux
-import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 @Suite struct InterfaceClaimTests {
     /// Of this test alone; nobody asks whether there is such an interface.

@@ -1,7 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 

@@ -27,7 +27,7 @@ import Testing
         defer { _ = try? FileManager.default.removeItem(atPath: directory) }
         try Self.aws.write(toFile: "\(directory)/aws", atomically: false, encoding: .utf8)
         chmod("\(directory)/aws", 0o755)
-        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../../..")
+        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..")
             .standardizedFileURL
         let example = root.appending(path: "cluster-configs/exec/aws-elastic-ip").path
         func call(_ verb: String, at instance: String) throws -> ChildProcess.End {

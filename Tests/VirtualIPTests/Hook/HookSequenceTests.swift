@@ -1,7 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let address = IPAddress("203.0.113.10")!
 private let limits = HookSequence.Limits(timeout: .seconds(5), statusInterval: .seconds(2))

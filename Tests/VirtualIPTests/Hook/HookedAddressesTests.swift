@@ -1,9 +1,9 @@
 import FoundationEssentials
-import Gateway
 import Glibc
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let one = IPAddress("203.0.113.10")!
 
@@ -26,7 +26,7 @@ private final class Hook {
         chmod(path, 0o755)
         addresses = try HookedAddresses(
             AddressHook(command: path, limits: .init(timeout: timeout, statusInterval: .milliseconds(100))),
-            cluster: "web", node: .init(id: NodeID(7), name: "gw7"), onChange: {})
+            cluster: "web", node: NodeID(7), name: "gw7", onChange: {})
         addresses.configure(addresses: [one], ports: [80])
     }
 
@@ -126,7 +126,7 @@ private final class Hook {
             try HookedAddresses(
                 AddressHook(
                     command: "/no/such/hook", limits: .init(timeout: .seconds(1), statusInterval: .seconds(1))),
-                cluster: "web", node: .init(id: NodeID(1), name: "gw1"), onChange: {})
+                cluster: "web", node: NodeID(1), name: "gw1", onChange: {})
         }
     }
 

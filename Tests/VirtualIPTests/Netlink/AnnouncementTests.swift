@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let hardware: [UInt8] = [2, 0, 0, 0, 0, 9]
 

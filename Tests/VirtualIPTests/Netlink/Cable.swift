@@ -1,9 +1,9 @@
 import CLinux
-import Gateway
 import Glibc
 import Namespaces
 import Posix
 import Testing
+import VirtualIP
 
 /// One end of a virtual cable with the provider on it, and the other end, which listens.
 final class Cable {

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let four = IPAddress("10.1.2.3")!
 private let six = IPAddress("fd00::5")!

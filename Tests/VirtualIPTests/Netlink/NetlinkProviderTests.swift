@@ -1,10 +1,10 @@
 import CLinux
-import Gateway
 import Glibc
 import Namespaces
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let four = IPAddress("10.9.8.7")!
 private let six = IPAddress("fd00:9::7")!

@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let address = IPAddress("10.0.0.1")!
 private let other: [UInt8] = [2, 0, 0, 0, 0, 9]

@@ -1,7 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let one = IPAddress("10.0.0.100")!
 private let two = IPAddress("10.0.0.101")!
@@ -56,7 +56,7 @@ private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         now = now + Spreading.calm
         for _ in 0..<2 {
             let turn = spreading.turn(conditions(leading(at: now), at: now))
-            #expect(turn.departing == [two] && turn.heir == first && turn.changes == [])
+            #expect(turn.departing == [two] && turn.nextHolder == first && turn.changes == [])
         }
         var deserted = conditions(leading(at: now), at: now)
         deserted.deserted = [two]
@@ -93,7 +93,7 @@ private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         let loans = [one: Loan(own, number: 1), two: Loan(own, isRecalled: true, number: 2)]
         var spreading = Spreading()
         let recalled = spreading.turn(conditions(raft, at: now, loans))
-        #expect(recalled.departing == [two] && recalled.heir == first && recalled.wish?.returned == [])
+        #expect(recalled.departing == [two] && recalled.nextHolder == first && recalled.wish?.returned == [])
         var drained = conditions(raft, at: now, loans)
         drained.drained = [own]
         #expect(spreading.turn(drained).departing == [one, two])

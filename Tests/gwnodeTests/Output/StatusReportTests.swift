@@ -2,6 +2,7 @@ import FoundationEssentials
 import Gateway
 import Posix
 import Testing
+import VirtualIP
 import gwnode
 
 @Suite struct StatusReportTests {

@@ -108,13 +108,13 @@ package struct ConnectionRecords: Hashable, Sendable {
 }
 
 extension ConnectionRecord: BinaryCodable {
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(place)
         writer.write(flow)
         writer.write(optional: rest)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         place = try reader.read()
         let flow = try reader.read(Flow.self)
         (local, peer) = (flow.local, flow.peer)
@@ -123,12 +123,12 @@ extension ConnectionRecord: BinaryCodable {
 }
 
 extension ConnectionRecord.Flow: BinaryCodable {
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(local)
         writer.write(peer)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         (local, peer) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(what: "pair of addresses", offset: reader.offset)
@@ -137,13 +137,13 @@ extension ConnectionRecord.Flow: BinaryCodable {
 }
 
 extension ConnectionRecord.Rest: BinaryCodable {
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(options)
         writer.write(sendSequence)
         writer.write(receiveSequence)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         options = try reader.read()
         (sendSequence, receiveSequence) = (try reader.read(), try reader.read())
     }

@@ -20,9 +20,9 @@ package struct SharedConnections: Sendable {
     private struct Entry {
         var record: ConnectionRecord
         var heardAt: Instant
-        var isBequeathed = false
+        var isOrphaned = false
 
-        var canGoOn: Bool { record.rest != nil && !isBequeathed }
+        var canGoOn: Bool { record.rest != nil && !isOrphaned }
     }
 
     private var entries: [Key: Entry] = [:]
@@ -68,15 +68,15 @@ package struct SharedConnections: Sendable {
     }
 
     /// The gateway of the node was killed, and its guard hands over those that can go on. The others end.
-    package mutating func bequeath(from node: NodeID) {
-        for key in entries.keys where key.node == node { entries[key]?.isBequeathed = true }
+    package mutating func orphan(from node: NodeID) {
+        for key in entries.keys where key.node == node { entries[key]?.isOrphaned = true }
         countResting()
     }
 
     package struct Taken {
         package var records: [ConnectionRecord] = []
         /// These are handed over, or end.
-        package var bequeathed: [ConnectionRecord] = []
+        package var orphaned: [ConnectionRecord] = []
     }
 
     /// Takes out the connections to `addresses`, of each the latest record.
@@ -91,7 +91,7 @@ package struct SharedConnections: Sendable {
         countResting()
         var taken = Taken()
         for entry in latest.values {
-            if entry.isBequeathed { taken.bequeathed.append(entry.record) } else { taken.records.append(entry.record) }
+            if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }
         }
         return taken
     }

@@ -7,8 +7,8 @@ package enum UnheardRequest {
     package static let limit = 64 << 10
 
     private static let headEnd = Array("\r\n\r\n".utf8)
-    private static let idempotentMethods = HTTPMethod.allCases.filter(\.isIdempotent).map {
-        Array("\($0)".uppercased().utf8) + [UInt8(ascii: " ")]
+    private static let idempotentMethods = ["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"].map {
+        Array("\($0) ".utf8)
     }
 
     /// Whether it may be carried out here: it is either one head alone, of a request that may be repeated (RFC 9110,

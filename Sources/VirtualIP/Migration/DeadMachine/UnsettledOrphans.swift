@@ -2,7 +2,7 @@ import Posix
 
 /// Connections of killed gateways to whose addresses this node succeeded, until it is known which of them go on. The others
 /// end. A pure core.
-package struct UnsettledBequests: Sendable {
+package struct UnsettledOrphans: Sendable {
     /// Until a guard should have said which of them go on.
     package static let patience = Nanoseconds.seconds(6)
 

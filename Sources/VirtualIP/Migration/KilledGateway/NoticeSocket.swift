@@ -44,9 +44,9 @@ final class NoticeSocket: Sendable {
 
 /// Datagrams with their senders.
 enum Datagram {
-    /// One that waits, at most `BequestNote.datagramLimit` bytes of it; nil when none does.
+    /// One that waits, at most `OrphanNote.datagramLimit` bytes of it; nil when none does.
     static func receive(_ raw: Int32) -> ([UInt8], SocketAddress)? {
-        withUnsafeTemporaryAllocation(byteCount: BequestNote.datagramLimit, alignment: 8) { buffer in
+        withUnsafeTemporaryAllocation(byteCount: OrphanNote.datagramLimit, alignment: 8) { buffer in
             var storage = sockaddr_storage()
             var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
             let count = withUnsafeMutablePointer(to: &storage) { pointer in

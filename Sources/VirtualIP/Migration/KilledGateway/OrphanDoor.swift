@@ -9,7 +9,7 @@ import Synchronization
 ///
 /// Each end checks that the other one belongs to the same user, or to root. Where somebody else has the address, the guard
 /// waits at a variant of it (`ExclusiveName`).
-enum BequestDoor {
+enum OrphanDoor {
     static let question: [UInt8] = [1]
     static let answer: [UInt8] = [2]
     /// In one datagram.
@@ -45,10 +45,10 @@ final class OpenDoor: Sendable {
 
     /// Fails when another guard waits there.
     init(of interface: String) throws(SystemError) {
-        let socket = try BequestDoor.open()
-        let name = BequestDoor.name(interface)
+        let socket = try OrphanDoor.open()
+        let name = OrphanDoor.name(interface)
         var isBound = AbstractAddress(name).with { bind(socket.raw, $0, $1) } == 0
-        if !isBound, BequestDoor.visit(name) == nil {
+        if !isBound, OrphanDoor.visit(name) == nil {
             isBound = AbstractAddress(ExclusiveName.variant(of: name)).with { bind(socket.raw, $0, $1) } == 0
         }
         guard isBound, listen(socket.raw, 4) == 0 else {
@@ -66,13 +66,13 @@ final class OpenDoor: Sendable {
             let raw = clinux_accept(listening.raw, nil, nil)
             if raw < 0 { break }
             let channel = GuardChannel(owning: raw)
-            if BequestDoor.isOneOfUs(raw) { visitor.withLock { $0 = channel } }
+            if OrphanDoor.isOneOfUs(raw) { visitor.withLock { $0 = channel } }
         }
         return visitor.withLock { visitor in
             switch visitor?.receive() {
             case .datagram(let bytes, let descriptors):
                 descriptors.forEach { close($0) }
-                return bytes == BequestDoor.question
+                return bytes == OrphanDoor.question
             case .end:
                 visitor = nil
                 return false
@@ -83,12 +83,12 @@ final class OpenDoor: Sendable {
 
     /// Gives copies of the descriptors to the gateway that has asked. False when it does not take them.
     func pass(_ descriptors: [Int32]) -> Bool {
-        descriptors.pieces(of: Int(CLINUX_PASSED)).allSatisfy { say(BequestDoor.answer, passing: Array($0)) }
+        descriptors.pieces(of: Int(CLINUX_PASSED)).allSatisfy { say(OrphanDoor.answer, passing: Array($0)) }
     }
 
     /// Names connections that end to it.
     func tell(of ended: [ConnectionRecord.Flow]) -> Bool {
-        ended.pieces(of: BequestDoor.endedCount).allSatisfy { piece in
+        ended.pieces(of: OrphanDoor.endedCount).allSatisfy { piece in
             var writer = BinaryWriter()
             writer.write(list: Array(piece))
             return say(writer.bytes, passing: [])
@@ -109,7 +109,7 @@ final class OpenDoor: Sendable {
 /// The next gateway's side: a guard of this machine whose gateway was killed, and which has connections of it.
 package struct FormerGuard: ~Copyable {
     /// For so long it is of use.
-    package static let patience = Bequest.patience + .seconds(1)
+    package static let patience = OrphanedConnections.patience + .seconds(1)
 
     package struct Left {
         package var connections: [ArrivingConnection] = []
@@ -122,9 +122,9 @@ package struct FormerGuard: ~Copyable {
 
     /// Nil when there is none.
     package init?(on interface: String) {
-        let name = BequestDoor.name(interface)
+        let name = OrphanDoor.name(interface)
         for name in [name] + ExclusiveName.variants(of: name) {
-            guard let socket = BequestDoor.visit(name) else { continue }
+            guard let socket = OrphanDoor.visit(name) else { continue }
             channel = GuardChannel(owning: socket.take())
             return
         }
@@ -135,7 +135,7 @@ package struct FormerGuard: ~Copyable {
     package mutating func take() -> Left? {
         if !hasAsked {
             hasAsked = true
-            guard channel.send(BequestDoor.question) else { return Left() }
+            guard channel.send(OrphanDoor.question) else { return Left() }
         }
         while true {
             switch channel.receive() {
@@ -151,7 +151,7 @@ package struct FormerGuard: ~Copyable {
     private static func ended(_ bytes: [UInt8]) -> [ConnectionRecord.Flow] {
         var reader = BinaryReader(bytes)
         do throws(DecodingFault) {
-            return try reader.readList("connections that end", limit: BequestDoor.endedCount)
+            return try reader.readList("connections that end", limit: OrphanDoor.endedCount)
         } catch {
             Log.error("vip: cannot read the connections of the previous guard: \(error)")
             return []

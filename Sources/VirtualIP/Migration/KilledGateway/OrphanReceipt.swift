@@ -1,9 +1,9 @@
 import Posix
 
-/// Puts the parts of a bequest together, and decides for which to ask when.
+/// Puts the parts of a list of orphaned connections together, and decides for which to ask when.
 ///
 /// A pure core: parts and times in, questions out.
-package struct BequestReceipt: Hashable, Sendable {
+package struct OrphanReceipt: Hashable, Sendable {
     /// A question whose answer does not come is asked again.
     package static let retry = Nanoseconds.milliseconds(5)
     /// Of the description of all connections.
@@ -32,8 +32,8 @@ package struct BequestReceipt: Hashable, Sendable {
     package mutating func due(at now: Instant) -> Question? {
         guard whole == nil, now >= nextDeadline else { return nil }
         nextDeadline = now + Self.retry
-        askedEnd = firstMissing + Int(BequestNote.window)
-        return Question(offset: UInt32(firstMissing * BequestNote.partBytes), count: BequestNote.window)
+        askedEnd = firstMissing + Int(OrphanNote.window)
+        return Question(offset: UInt32(firstMissing * OrphanNote.partBytes), count: OrphanNote.window)
     }
 
     /// A part that does not fit to the others is none.
@@ -42,11 +42,11 @@ package struct BequestReceipt: Hashable, Sendable {
         guard 1...Self.byteLimit ~= total else { return }
         if isThere.isEmpty {
             bytes = [UInt8](repeating: 0, count: total)
-            isThere = [Bool](repeating: false, count: (total + BequestNote.partBytes - 1) / BequestNote.partBytes)
+            isThere = [Bool](repeating: false, count: (total + OrphanNote.partBytes - 1) / OrphanNote.partBytes)
         }
-        let index = offset / BequestNote.partBytes
-        guard total == bytes.count, offset % BequestNote.partBytes == 0, offset < total,
-            part.count == min(BequestNote.partBytes, total - offset)
+        let index = offset / OrphanNote.partBytes
+        guard total == bytes.count, offset % OrphanNote.partBytes == 0, offset < total,
+            part.count == min(OrphanNote.partBytes, total - offset)
         else { return }
         bytes.replaceSubrange(offset..<offset + part.count, with: part)
         isThere[index] = true

@@ -8,7 +8,7 @@ import Synchronization
 /// of its own.
 ///
 /// They are given to one node and never to another: two machines must not go on with one connection.
-final class Bequest: Sendable {
+final class OrphanedConnections: Sendable {
     /// Until somebody has come for them. It is long because a gateway may have to be started again; another node comes
     /// within milliseconds. A client that asks later finds its connection reset.
     static let patience = Nanoseconds.seconds(10)
@@ -39,14 +39,14 @@ final class Bequest: Sendable {
             Log.warning("guard: cannot offer the open connections to a restarted gateway: \(error)")
             door = nil
         }
-        let started = try Thread(name: "bequest", stackBytes: 256 << 10) { [self] in
+        let started = try Thread(name: "orphans", stackBytes: 256 << 10) { [self] in
             let (atRest, all) = keeper.sortOut(addresses)
             let left = Left(atRest)
-            let legacy = Legacy(left.images, open: open.all().union(all))
+            let list = OrphanList(left.images, open: open.all().union(all))
             Log.info(
-                "guard: keeping \(legacy.images.count) open connections for the next holder of their addresses, "
-                    + "\(legacy.ended.count) end")
-            serve(left, legacy)
+                "guard: keeping \(list.images.count) open connections for the next holder of their addresses, "
+                    + "\(list.ended.count) end")
+            serve(left, list)
             withExtendedLifetime(left) {}
         }
         thread.withLock { $0 = started }
@@ -55,33 +55,33 @@ final class Bequest: Sendable {
     /// Until they are taken, or nobody has come for them in time.
     func wait() { thread.withLock { $0.take() }?.join() }
 
-    private func serve(_ left: Left, _ legacy: Legacy) {
-        let description = legacy.encoded()
+    private func serve(_ left: Left, _ list: OrphanList) {
+        let description = list.encoded()
         let deadline = Instant.now() + Self.patience
-        var heir: NodeID?
+        var nextHolder: NodeID?
         while true {
             let timeLeft = deadline - Instant.now()
             guard timeLeft > .zero else { break }
             socket.wait(within: timeLeft, or: door?.descriptors ?? [])
-            if heir == nil, let door, door.isAsked() { return giveBack(left, legacy.ended, through: door) }
+            if nextHolder == nil, let door, door.isAsked() { return giveBack(left, list.ended, through: door) }
             while let (datagram, sender) = socket.receive() {
-                guard let note = BequestNote(datagram, key: { $0 == node ? key : nil }), note.term == term else {
+                guard let note = OrphanNote(datagram, key: { $0 == node ? key : nil }), note.term == term else {
                     continue
                 }
                 switch note.content {
                 case .ask(let holder, let itsTerm, let offset, let count):
-                    guard itsTerm > term, heir == nil || heir == holder else { continue }
-                    heir = holder
-                    send(description, from: Int(offset), parts: min(count, BequestNote.window), to: sender)
+                    guard itsTerm > term, nextHolder == nil || nextHolder == holder else { continue }
+                    nextHolder = holder
+                    send(description, from: Int(offset), parts: min(count, OrphanNote.window), to: sender)
                 case .taken(let holder):
-                    guard holder == heir else { continue }
+                    guard holder == nextHolder else { continue }
                     taken()
                     return Log.info("guard: node \(holder) took over the open connections")
                 case .part: continue
                 }
             }
         }
-        if !legacy.isEmpty { Log.warning("guard: no node took over the open connections in time") }
+        if !list.isEmpty { Log.warning("guard: no node took over the open connections in time") }
     }
 
     private func giveBack(_ left: Left, _ ended: [ConnectionRecord.Flow], through door: OpenDoor) {
@@ -98,10 +98,10 @@ final class Bequest: Sendable {
     private func send(_ bytes: [UInt8], from start: Int, parts: UInt32, to receiver: SocketAddress) {
         var offset = start
         for _ in 0..<parts where offset < bytes.count {
-            let end = min(offset + BequestNote.partBytes, bytes.count)
-            let part = BequestNote.Content.part(
+            let end = min(offset + OrphanNote.partBytes, bytes.count)
+            let part = OrphanNote.Content.part(
                 offset: UInt32(offset), total: UInt32(bytes.count), Array(bytes[offset..<end]))
-            socket.send(BequestNote(node: node, term: term, part).encoded(key: key), to: receiver)
+            socket.send(OrphanNote(node: node, term: term, part).encoded(key: key), to: receiver)
             offset = end
         }
     }
@@ -115,7 +115,7 @@ private final class Left {
         var bytes = 0
         for descriptor in descriptors {
             let owned = FileDescriptor(owning: descriptor)
-            guard bytes < BequestReceipt.byteLimit / 2, let socket = try? RepairedSocket(capturing: owned) else {
+            guard bytes < OrphanReceipt.byteLimit / 2, let socket = try? RepairedSocket(capturing: owned) else {
                 continue
             }
             bytes += socket.image.unread.count + socket.image.unacknowledged.count

@@ -58,7 +58,7 @@ package struct HeldArrivals: Hashable, Sendable {
     private var held: [Held] = []
     private var heldBytes = 0
     /// Who has announced which address.
-    private var heirs: [IPAddress: Hardware] = [:]
+    private var nextHolders: [IPAddress: Hardware] = [:]
 
     /// - Parameters:
     ///   - own: Announcements from this hardware address are this machine's.
@@ -89,7 +89,7 @@ package struct HeldArrivals: Hashable, Sendable {
         case .everything: break
         }
         let waits = awaitsConnections && !segment.asksForConnection
-        if !waits, let heir = heirs[segment.destination] { return forwards(packet, to: heir) }
+        if !waits, let nextHolder = nextHolders[segment.destination] { return forwards(packet, to: nextHolder) }
         guard held.count < Limit.packets, heldBytes + packet.bytes.count <= Limit.bytes else { return [] }
         held.append(
             Held(address: segment.destination, packet: packet, asksForConnection: segment.asksForConnection))
@@ -99,7 +99,7 @@ package struct HeldArrivals: Hashable, Sendable {
 
     private mutating func announced(_ address: IPAddress, by sender: Hardware) -> [Forward] {
         guard sender != own, addresses.contains(address) else { return [] }
-        heirs[address] = sender
+        nextHolders[address] = sender
         return passOn { $0.address == address }
     }
 
@@ -115,23 +115,23 @@ package struct HeldArrivals: Hashable, Sendable {
         let returning = held.filter { addresses.contains($0.address) }
         held.removeAll { addresses.contains($0.address) }
         heldBytes = held.reduce(0) { $0 + $1.packet.bytes.count }
-        for address in addresses { heirs[address] = nil }
+        for address in addresses { nextHolders[address] = nil }
         return returning.filter(\.asksForConnection).flatMap { pieces($0.packet) }
     }
 
     /// What is due of that which is kept, as far as its next holder is known.
     private mutating func passOn(_ isMeant: @escaping (Held) -> Bool) -> [Forward] {
-        let isDue = { [heirs, awaitsConnections] (held: Held) in
-            isMeant(held) && heirs[held.address] != nil && (held.asksForConnection || !awaitsConnections)
+        let isDue = { [nextHolders, awaitsConnections] (held: Held) in
+            isMeant(held) && nextHolders[held.address] != nil && (held.asksForConnection || !awaitsConnections)
         }
         let due = held.filter(isDue)
         held.removeAll(where: isDue)
         heldBytes = held.reduce(0) { $0 + $1.packet.bytes.count }
-        return due.flatMap { held in heirs[held.address].map { forwards(held.packet, to: $0) } ?? [] }
+        return due.flatMap { held in nextHolders[held.address].map { forwards(held.packet, to: $0) } ?? [] }
     }
 
-    private func forwards(_ packet: Packet, to heir: Hardware) -> [Forward] {
-        pieces(packet).map { Forward(packet: $0, target: heir) }
+    private func forwards(_ packet: Packet, to nextHolder: Hardware) -> [Forward] {
+        pieces(packet).map { Forward(packet: $0, target: nextHolder) }
     }
 
     private func pieces(_ packet: Packet) -> [Packet] {

@@ -1,8 +1,8 @@
 import Posix
 
 /// What two nodes tell each other so that open connections of clients can move from one to the other.
-package enum HandoverNote: Hashable, Sendable {
-    case offer(HandoverOffer)
+package enum MigrationNote: Hashable, Sendable {
+    case offer(MigrationOffer)
     /// Answers the last offer: so many connections go on here once this node holds their addresses.
     case taken(move: UInt64, count: Int)
     /// The connections of the move go on at the sender.
@@ -12,7 +12,7 @@ package enum HandoverNote: Hashable, Sendable {
     case shared([UInt8])
     /// The same of connections that the sender drops, as another node has their addresses. Whoever has them goes on with
     /// these, or tells their clients that they have ended.
-    case forsaken([UInt8])
+    case abandoned([UInt8])
 
     private static let recordsLimit = 512 << 10
     private static let version: UInt8 = 5
@@ -34,7 +34,7 @@ package enum HandoverNote: Hashable, Sendable {
         case .withdrawn(let move):
             writer.write(UInt8(4))
             writer.write(move)
-        case .forsaken(let records):
+        case .abandoned(let records):
             writer.write(UInt8(5))
             writer.write(bytes: records)
         }
@@ -49,7 +49,7 @@ package enum HandoverNote: Hashable, Sendable {
         case 2: self = .taken(move: try reader.read(), count: Int(try reader.read(UInt32.self)))
         case 3: self = .shared(try reader.readBytes("records", limit: Self.recordsLimit))
         case 4: self = .withdrawn(move: try reader.read())
-        case 5: self = .forsaken(try reader.readBytes("records", limit: Self.recordsLimit))
+        case 5: self = .abandoned(try reader.readBytes("records", limit: Self.recordsLimit))
         case _: throw .invalid(what: "kind of note", offset: reader.offset - 1)
         }
         try reader.finish()
@@ -59,7 +59,7 @@ package enum HandoverNote: Hashable, Sendable {
 extension TCPConnectionImage: BinaryCodable {
     var encodedSize: Int { 128 + unread.count + unacknowledged.count }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(local)
         writer.write(peer)
         writer.write(options)
@@ -75,7 +75,7 @@ extension TCPConnectionImage: BinaryCodable {
         writer.write(bytes: unread)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let (local, peer): (SocketAddress, SocketAddress) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(what: "pair of addresses", offset: reader.offset)
@@ -102,7 +102,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         static let timestamps: UInt8 = 4
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(
             (windowScales == nil ? 0 : Flag.windowScales)
                 | (hasSelectiveAcknowledgements ? Flag.selectiveAcknowledgements : 0)
@@ -113,7 +113,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         writer.write(timestamp ?? 0)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let flags = try reader.read(UInt8.self)
         let segment = try reader.read(UInt32.self)
         let scales = TCPConnectionImage.WindowScales(sending: try reader.read(), receiving: try reader.read())

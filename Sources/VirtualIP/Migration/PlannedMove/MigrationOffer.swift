@@ -1,7 +1,7 @@
 import Posix
 
 /// Connections of one move that a node hands over to the next holder of their addresses, or a part of them.
-package struct HandoverOffer: Hashable, Sendable {
+package struct MigrationOffer: Hashable, Sendable {
     /// The connections of one offer; one alone may have more bytes.
     package static let bytes = 128 << 10
     /// Connections of one offer.
@@ -21,14 +21,14 @@ package struct HandoverOffer: Hashable, Sendable {
     /// the end only when they send something. A client that went on from the same port is not to be told.
     package static func all(
         move: UInt64, of addresses: [IPAddress], _ images: [TCPConnectionImage], left: [ConnectionRecord.Flow] = []
-    ) -> [HandoverOffer] {
-        var offers: [HandoverOffer] = []
+    ) -> [MigrationOffer] {
+        var offers: [MigrationOffer] = []
         var some: [TCPConnectionImage] = []
         var bytes = 0
         for image in images {
             let size = image.encodedSize
             if !some.isEmpty, bytes + size > Self.bytes || some.count == limit {
-                offers.append(HandoverOffer(move: move, addresses: addresses, images: some, isLast: false))
+                offers.append(MigrationOffer(move: move, addresses: addresses, images: some, isLast: false))
                 (some, bytes) = ([], 0)
             }
             some.append(image)
@@ -36,12 +36,12 @@ package struct HandoverOffer: Hashable, Sendable {
         }
         let carried = Set(images.map(\.flow))
         let few = ConnectionRecord.all(of: left.lazy.filter { !carried.contains($0) }.prefix(ConnectionRecords.limit))
-        return offers + [HandoverOffer(move: move, addresses: addresses, images: some, left: few, isLast: true)]
+        return offers + [MigrationOffer(move: move, addresses: addresses, images: some, left: few, isLast: true)]
     }
 }
 
-extension HandoverOffer: BinaryCodable {
-    func write(to writer: inout BinaryWriter) {
+extension MigrationOffer: BinaryCodable {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(move)
         writer.write(list: addresses) { $0.write($1) }
         writer.write(UInt8(isLast ? 1 : 0))
@@ -49,7 +49,7 @@ extension HandoverOffer: BinaryCodable {
         writer.write(list: left)
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         move = try reader.read()
         let addresses = try reader.readAddresses("addresses of a move")
         self.addresses = addresses

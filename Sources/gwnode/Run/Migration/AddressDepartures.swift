@@ -6,11 +6,11 @@ import Synchronization
 package struct Departure: Hashable, Sendable {
     package var addresses: Set<IPAddress>
     /// Nil while it is not known.
-    package var heir: NodeID?
+    package var nextHolder: NodeID?
 
-    package init(_ addresses: Set<IPAddress> = [], to heir: NodeID? = nil) {
+    package init(_ addresses: Set<IPAddress> = [], to nextHolder: NodeID? = nil) {
         self.addresses = addresses
-        self.heir = heir
+        self.nextHolder = nextHolder
     }
 }
 
@@ -56,7 +56,7 @@ package final class AddressDepartures: Sendable {
     /// False when the addresses are to go elsewhere now, or to stay.
     package func isWanted(_ departure: Departure) -> Bool {
         state.withLock { state in
-            state.wanted.heir == departure.heir && departure.addresses.isSubset(of: state.wanted.addresses)
+            state.wanted.nextHolder == departure.nextHolder && departure.addresses.isSubset(of: state.wanted.addresses)
         }
     }
 

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// A move on which the open connections of clients go along.
 ///
@@ -19,10 +20,12 @@ extension AddressMover {
     /// - Parameters:
     ///   - giveUp: the fifth step, or the decision for it.
     ///   - leave: what is left of it once this kernel has forgotten the connections.
-    func isCarried(
-        _ addresses: Set<IPAddress>, to heir: NodeID?, _ giveUp: (NodeID) -> HandoverOutcome, leave: () -> Void = {}
+    func movesConnections(
+        _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ giveUp: (NodeID) -> HandoverOutcome,
+        leave: () -> Void = {}
     ) -> Bool {
-        guard let carrier, let heir, let view = view.current, view.fence == .kernel, view.connected.contains(heir)
+        guard let exporter, let nextHolder, let view = view.current, view.fence == .kernel,
+            view.connected.contains(nextHolder)
         else { return false }
         let departing = workers.announceDeparture(from: addresses)
         defer { workers.endDeparture() }
@@ -34,21 +37,21 @@ extension AddressMover {
             takeBack(departing)
             return false
         }
-        let load = carrier.load(departing)
-        let left = (isComplete ? [] : connections(to: addresses, beside: load)) + carrier.endings(to: addresses)
-        guard carrier.offer(load, left: left, to: heir) else {
-            carrier.withdraw(load, from: heir)
-            takeBack(load, addresses)
+        let exported = exporter.export(departing)
+        let left = (isComplete ? [] : connections(to: addresses, beside: exported)) + exporter.endings(to: addresses)
+        guard exporter.offer(exported, left: left, to: nextHolder) else {
+            exporter.withdraw(exported, from: nextHolder)
+            takeBack(exported, addresses)
             return false
         }
-        carrier.remember(load, at: heir)
-        switch giveUp(heir) {
+        exporter.remember(exported, at: nextHolder)
+        switch giveUp(nextHolder) {
         case .begun:
-            carrier.forget(load)
+            exporter.forget(exported)
             leave()
         case .refused:
-            carrier.withdraw(load, from: heir)
-            takeBack(load, addresses)
+            exporter.withdraw(exported, from: nextHolder)
+            takeBack(exported, addresses)
         }
         return true
     }
@@ -62,9 +65,11 @@ extension AddressMover {
 
     /// Those with which the next holder can not go on. Their clients may wait for an answer, and would never learn that none
     /// comes: whatever this machine says then does not leave it, and the next holder would not know of them.
-    private func connections(to addresses: Set<IPAddress>, beside load: Load) -> [ConnectionRecord.Flow] {
+    private func connections(to addresses: Set<IPAddress>, beside exported: ExportedConnections) -> [ConnectionRecord
+        .Flow]
+    {
         do throws(SystemError) {
-            let left = Set(try ConnectionCensus().flows(to: addresses)).subtracting(load.images.map(\.flow))
+            let left = Set(try ConnectionCensus().flows(to: addresses)).subtracting(exported.images.map(\.flow))
             if !left.isEmpty {
                 Log.warning("vip: \(left.count) connections are still busy after \(timeout); closing them")
             }
@@ -75,11 +80,11 @@ extension AddressMover {
         }
     }
 
-    private func takeBack(_ load: Load, _ addresses: Set<IPAddress>) {
+    private func takeBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
         keepBack(.newConnections, for: addresses)
         workers.endDeparture()
         // This process may have been stopped for so long that the addresses, and the connections with them, are elsewhere.
-        if addresses.isSubset(of: view.current?.heldAddresses ?? []) { workers.takeIn(load.unload()) }
+        if addresses.isSubset(of: view.current?.heldAddresses ?? []) { workers.takeIn(exported.takeBack()) }
     }
 
     private func takeBack(_ departing: DepartingConnections) {

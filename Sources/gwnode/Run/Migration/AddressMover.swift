@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Moves virtual addresses to another node so that no client notices: all of a leader's with leadership, or, where they are
 /// spread, those that it lends and those that a borrower gives back.
@@ -28,19 +29,19 @@ final class AddressMover: Sendable {
     let view: SharedClusterView
     let timeout: Nanoseconds
     /// Nil where connections can not go along.
-    let carrier: ConnectionCarrier?
+    let exporter: ConnectionExporter?
     private let isMoving = Atomic(false)
     let departures = AddressDepartures()
 
     init(
         raft: RaftNode<ClusterHost>, workers: WorkerPool, view: SharedClusterView, timeout: Nanoseconds,
-        carrier: ConnectionCarrier?
+        exporter: ConnectionExporter?
     ) {
         self.raft = raft
         self.workers = workers
         self.view = view
         self.timeout = timeout
-        self.carrier = carrier
+        self.exporter = exporter
     }
 
     /// Hands leadership to `target`, or to the voter that is closest behind, on a thread of its own. `done` is called
@@ -90,12 +91,12 @@ final class AddressMover: Sendable {
                 return view.current?.heldAddresses.isEmpty == true && addresses.isSubset(of: others)
             }
         }
-        let isCarried = isCarried(addresses, to: view.current?.raft.leader) { leader in
+        let movesConnections = movesConnections(addresses, to: view.current?.raft.leader) { leader in
             guard view.current?.raft.leader == leader else { return .refused }
             leave()
             return .begun
         }
-        if isCarried, view.current?.heldAddresses.isEmpty == true { return }
+        if movesConnections, view.current?.heldAddresses.isEmpty == true { return }
         prepare(addresses)
         leave()
     }
@@ -120,12 +121,12 @@ final class AddressMover: Sendable {
     }
 
     private func clear(_ departure: Departure) {
-        let isCarried = isCarried(departure.addresses, to: departure.heir) { _ in
+        let movesConnections = movesConnections(departure.addresses, to: departure.nextHolder) { _ in
             departures.isWanted(departure) ? .begun : .refused
         } leave: {
             leave(departure.addresses)
         }
-        if isCarried { return }
+        if movesConnections { return }
         prepare(departure.addresses)
         leave(departure.addresses)
     }
@@ -144,7 +145,7 @@ final class AddressMover: Sendable {
     private func move(to target: NodeID?) {
         let addresses = Set(view.current?.heldAddresses ?? [])
         if !addresses.isEmpty {
-            if isCarried(addresses, to: target ?? view.current?.raft.heir, { transfer(to: $0) }) { return }
+            if movesConnections(addresses, to: target ?? view.current?.raft.nextLeader, { transfer(to: $0) }) { return }
             prepare(addresses)
         }
         transfer(to: target)

@@ -3,21 +3,22 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Makes the connections that another node hands over, and goes on with them once this node holds their addresses. It
 /// has a thread of its own.
-final class ConnectionHeir: Sendable {
+final class ConnectionImporter: Sendable {
     private enum Message: Sendable {
-        case offer(HandoverOffer, from: NodeID)
+        case offer(MigrationOffer, from: NodeID)
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
-        case bequeathed(ReleaseNotice, NoticeKey, NoticeListener.Correspondent)
-        case bequest(BequestNote)
+        case orphaned(ReleaseNotice, NoticeKey, NoticeListener.Correspondent)
+        case orphanNote(OrphanNote)
         case stop
     }
 
     /// Told which connections of a killed gateway go on here when no more will come, and of others that end.
-    typealias Inherited = @Sendable (_ goingOn: Set<ConnectionRecord.Flow>, _ ended: [ConnectionRecord.Flow]) -> Void
+    typealias Imported = @Sendable (_ goingOn: Set<ConnectionRecord.Flow>, _ ended: [ConnectionRecord.Flow]) -> Void
 
     private static let mailboxCapacity = 4096
     /// Connections of a killed node that are made at once, so that the first ones need not wait for the last.
@@ -28,39 +29,39 @@ final class ConnectionHeir: Sendable {
     private let workers: WorkerPool
     private let view: SharedClusterView
     private let tally: MoveTally
-    private let inherited: Inherited
+    private let imported: Imported
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
 
     /// `interface` is the one that gets the addresses.
     init(
         on interface: String, raft: RaftNode<ClusterHost>, workers: WorkerPool, view: SharedClusterView,
-        tally: MoveTally, inherited: @escaping Inherited
+        tally: MoveTally, imported: @escaping Imported
     ) throws(SystemError) {
         self.interface = interface
         self.raft = raft
         self.workers = workers
         self.view = view
         self.tally = tally
-        self.inherited = inherited
+        self.imported = imported
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
-        let started = try Posix.Thread(name: "heir", stackBytes: 256 << 10) { [self] in run() }
+        let started = try Posix.Thread(name: "importer", stackBytes: 256 << 10) { [self] in run() }
         thread.withLock { $0 = started }
     }
 
     /// On the consensus thread: connections that `node` hands over.
-    func offered(_ offer: HandoverOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
+    func offered(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
     /// On the consensus thread: `node` goes on with what it offered.
     func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
     /// On the listener's thread: a node that held the addresses was killed, and its guard has the connections.
-    func bequeathed(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
-        mailbox.post(.bequeathed(notice, key, sender))
+    func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
+        mailbox.post(.orphaned(notice, key, sender))
     }
 
     /// On the listener's thread.
-    func received(_ note: BequestNote) { mailbox.post(.bequest(note)) }
+    func received(_ note: OrphanNote) { mailbox.post(.orphanNote(note)) }
 
     /// For which connections there is a place here.
     func serve(addresses: [IPAddress], ports: [UInt16]) { mailbox.post(.serve(addresses, ports: ports)) }
@@ -71,44 +72,44 @@ final class ConnectionHeir: Sendable {
     }
 
     private func run() {
-        var inheritances = Inheritances()
-        var bequests = PendingBequests(on: interface)
+        var arriving = ImportedConnections()
+        var orphans = OrphanImports(on: interface)
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
         func isServed(_ image: TCPConnectionImage) -> Bool {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
         }
         while true {
             var waiting = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, inheritances.isEmpty && bequests.isEmpty ? -1 : 1)
+            _ = poll(&waiting, 1, arriving.isEmpty && orphans.isEmpty ? -1 : 1)
             for message in mailbox.drain() {
                 switch message {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
                 case .offer(let offer, let node):
                     let given = Set(offer.addresses)
                     guard isNext(after: node, for: given) else {
-                        inheritances.drop(offer.move, by: node)
+                        arriving.drop(offer.move, by: node)
                         continue
                     }
-                    inheritances.add(offer.images.filter(isServed), to: given, of: offer.move, by: node, at: .now())
-                    if offer.isLast { answer(node, offer.move, inheritances.count(of: offer.move, by: node)) }
-                case .withdrawn(let move, let node): inheritances.drop(move, by: node)
-                case .bequeathed(let notice, let key, let sender):
-                    bequests.add(notice, key: key, from: sender, at: .now())
-                case .bequest(let note): bequests.take(note, at: .now())
+                    arriving.add(offer.images.filter(isServed), to: given, of: offer.move, by: node, at: .now())
+                    if offer.isLast { answer(node, offer.move, arriving.count(of: offer.move, by: node)) }
+                case .withdrawn(let move, let node): arriving.drop(move, by: node)
+                case .orphaned(let notice, let key, let sender):
+                    orphans.add(notice, key: key, from: sender, at: .now())
+                case .orphanNote(let note): orphans.take(note, at: .now())
                 case .stop: return
                 }
             }
-            takeOver(&inheritances)
-            bequests.turn(view.current, at: .now()) { arrival in
+            takeOver(&arriving)
+            orphans.turn(view.current, at: .now()) { arrival in
                 switch arrival {
-                case .legacy(let legacy):
-                    tally.lost(legacy.ended.count)
-                    let flows = takeOver(legacy.images.filter(isServed))
-                    inherited(flows, legacy.endings(goingOn: flows))
+                case .list(let list):
+                    tally.lost(list.ended.count)
+                    let flows = takeOver(list.images.filter(isServed))
+                    imported(flows, list.endings(goingOn: flows))
                 case .connections(let left):
                     goOn(with: left.connections)
-                    inherited(Set(left.connections.lazy.map(\.flow)), left.ended)
-                case .nothing: inherited([], [])
+                    imported(Set(left.connections.lazy.map(\.flow)), left.ended)
+                case .nothing: imported([], [])
                 }
             }
         }
@@ -136,16 +137,16 @@ final class ConnectionHeir: Sendable {
     }
 
     private func answer(_ node: NodeID, _ move: UInt64, _ count: Int) {
-        raft.send(note: HandoverNote.taken(move: move, count: count).encoded(), to: node)
+        raft.send(note: MigrationNote.taken(move: move, count: count).encoded(), to: node)
     }
 
     /// Goes on with what can go on by now.
-    private func takeOver(_ inheritances: inout Inheritances) {
-        let arrived = inheritances.take(to: Set(view.current?.heldAddresses ?? []))
+    private func takeOver(_ arriving: inout ImportedConnections) {
+        let arrived = arriving.take(to: Set(view.current?.heldAddresses ?? []))
         if !arrived.isEmpty, case let count = goOn(with: arrived), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
-        drop(inheritances.expire(at: .now(), isElsewhere))
+        drop(arriving.expire(at: .now(), isElsewhere))
     }
 
     private func isElsewhere(_ address: IPAddress, but offering: NodeID, since: Instant) -> Bool {
@@ -160,7 +161,7 @@ final class ConnectionHeir: Sendable {
         Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
         tally.lost(late.count)
         for records in ConnectionRecords.notes(of: late) {
-            let note = HandoverNote.forsaken(records.encoded()).encoded()
+            let note = MigrationNote.abandoned(records.encoded()).encoded()
             for node in view.current?.connected ?? [] { raft.send(note: note, to: node) }
         }
     }

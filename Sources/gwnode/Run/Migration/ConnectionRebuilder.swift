@@ -3,20 +3,21 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Keeps what other nodes share of their clients' connections, and goes on with these when a node died and this one has
 /// its addresses (`Rebuild`). It has a thread of its own.
 final class ConnectionRebuilder: Sendable {
-    typealias Send = @Sendable (HandoverNote, NodeID) -> Void
+    typealias Send = @Sendable (MigrationNote, NodeID) -> Void
 
     private enum Message: Sendable {
         case shared([UInt8], NodeID)
-        case moved(HandoverOffer, NodeID)
-        case forsaken([UInt8], NodeID)
+        case moved(MigrationOffer, NodeID)
+        case abandoned([UInt8], NodeID)
         case carried([ConnectionRecord], NodeID)
         case stayed(Set<IPAddress>)
-        case bequeathed(NodeID)
-        case inherited(Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow])
+        case orphaned(NodeID)
+        case imported(Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow])
         case leaderless
         case held(Set<IPAddress>, Send)
         case stop
@@ -50,25 +51,25 @@ final class ConnectionRebuilder: Sendable {
     func shared(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
     /// Connections of `node` are on their way here by themselves, and those that are left end.
-    func moved(_ offer: HandoverOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
+    func moved(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
     /// Those of which `node` says that it drops them.
-    func forsaken(_ records: [UInt8], by node: NodeID) { mailbox.post(.forsaken(records, node)) }
+    func abandoned(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
 
-    /// `heir` has these, and will share them when it has their addresses.
-    func carried(_ images: [TCPConnectionImage], to heir: NodeID) {
-        mailbox.post(.carried(ConnectionRecord.all(of: images), heir))
+    /// `nextHolder` has these, and will share them when it has their addresses.
+    func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
+        mailbox.post(.carried(ConnectionRecord.all(of: images), nextHolder))
     }
 
     /// The connections to `addresses` go on here after all.
     func stayed(at addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
 
     /// On any thread: the gateway of `node` was killed, and its guard has those of its connections that can go on.
-    func bequeathed(by node: NodeID) { mailbox.post(.bequeathed(node)) }
+    func orphaned(by node: NodeID) { mailbox.post(.orphaned(node)) }
 
-    /// On the heir's thread: these connections of a killed gateway go on here, and no more will come. The others end.
-    func inherited(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
-        mailbox.post(.inherited(flows, ended: ended))
+    /// On the importer's thread: these connections of a killed gateway go on here, and no more will come. The others end.
+    func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
+        mailbox.post(.imported(flows, ended: ended))
     }
 
     /// The addresses that this node holds, and whether it looks for a new leader or is one that has just been elected.
@@ -100,11 +101,11 @@ final class ConnectionRebuilder: Sendable {
                 switch message {
                 case .shared(let records, let node): own.shared(records, by: node)
                 case .moved(let offer, let node): own.moved(offer, by: node)
-                case .forsaken(let records, let node): own.forsaken(records, by: node)
-                case .carried(let records, let heir): own.take(records, from: heir)
+                case .abandoned(let records, let node): own.abandoned(records, by: node)
+                case .carried(let records, let nextHolder): own.take(records, from: nextHolder)
                 case .stayed(let addresses): own.stayed(at: addresses)
-                case .bequeathed(let node): own.bequeathed(by: node)
-                case .inherited(let flows, let ended): own.inherited(flows, ended: ended)
+                case .orphaned(let node): own.orphaned(by: node)
+                case .imported(let flows, let ended): own.imported(flows, ended: ended)
                 case .leaderless: own.leaderless()
                 case .held(let addresses, let send): own.hold(addresses, send: send)
                 case .stop: return own.stop()

@@ -2,10 +2,11 @@ import Gateway
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Connections of clients that outlive their machine: this node's are shared with the others, and the others' are rebuilt
 /// here. What it does follows the consensus thread, turn by turn.
-final class OutlivingConnections: Sendable {
+final class ConnectionRecovery: Sendable {
     private struct Sight: Equatable {
         var held: [IPAddress] = []
         var connected: [NodeID] = []
@@ -66,7 +67,7 @@ final class OutlivingConnections: Sendable {
     private func share(connectionsTo held: [IPAddress], with others: [NodeID], _ node: RaftNode<ClusterHost>) {
         if held.isEmpty || others.isEmpty { return sharing.stop() }
         sharing.share(connectionsTo: Set(held)) { records in
-            let note = HandoverNote.shared(ConnectionRecords(records).encoded()).encoded()
+            let note = MigrationNote.shared(ConnectionRecords(records).encoded()).encoded()
             for other in others { node.send(note: note, to: other) }
         }
     }

@@ -1,5 +1,6 @@
 import Gateway
 import Posix
+import VirtualIP
 
 /// Carries out `ConnectionEndings`.
 struct EndingRun: ~Copyable {

@@ -2,9 +2,10 @@ import Gateway
 import Glibc
 import Posix
 import Raft
+import VirtualIP
 
 /// Connections that other nodes hand over, made anew and ready to go on once this node holds their addresses.
-package struct Inheritances {
+package struct ImportedConnections {
     private struct Move {
         var number: UInt64
         var node: NodeID

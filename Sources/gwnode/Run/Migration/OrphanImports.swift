@@ -1,19 +1,20 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// Connections that killed nodes left with their guards, on their way here.
-struct PendingBequests: ~Copyable {
+struct OrphanImports: ~Copyable {
     enum Arrival {
         /// From another machine.
-        case legacy(Legacy)
+        case list(OrphanList)
         /// From the former gateway of this one.
         case connections(FormerGuard.Left)
         /// Nothing will come any more.
         case nothing
     }
 
-    private var bequest: PendingBequest?
+    private var pending: OrphanImport?
     /// A guard of this machine whose gateway was killed before this one was started.
     private var former: FormerGuard?
     /// A former guard is gone by then.
@@ -26,17 +27,17 @@ struct PendingBequests: ~Copyable {
         formerDeadline = .now() + FormerGuard.patience
     }
 
-    var isEmpty: Bool { bequest == nil && former == nil }
+    var isEmpty: Bool { pending == nil && former == nil }
 
     mutating func add(
         _ notice: ReleaseNotice, key: NoticeKey, from sender: NoticeListener.Correspondent, at now: Instant
     ) {
         guard last != notice else { return }
         last = notice
-        bequest = PendingBequest(notice, key: key, from: sender, at: now)
+        pending = OrphanImport(notice, key: key, from: sender, at: now)
     }
 
-    mutating func take(_ note: BequestNote, at now: Instant) { bequest?.take(note, at: now) }
+    mutating func take(_ note: OrphanNote, at now: Instant) { pending?.take(note, at: now) }
 
     /// Acts on the time and on what came. What has arrived as a whole goes to `use`.
     mutating func turn(_ view: ClusterView?, at now: Instant, _ use: (Arrival) -> Void) {
@@ -45,23 +46,23 @@ struct PendingBequests: ~Copyable {
             use(.connections(left))
         }
         if now > formerDeadline { former = nil }
-        switch bequest?.turn(view, at: now) {
+        switch pending?.turn(view, at: now) {
         case .waits, nil: return
         case .over: use(.nothing)
-        case .legacy(let legacy):
-            use(.legacy(legacy))
-            bequest?.sayTaken(by: view)
+        case .list(let list):
+            use(.list(list))
+            pending?.sayTaken(by: view)
         }
-        bequest = nil
+        pending = nil
     }
 }
 
 /// Those of one node: asked for when this node holds the addresses.
-private struct PendingBequest {
+private struct OrphanImport {
     enum Turn {
         case waits
         case over
-        case legacy(Legacy)
+        case list(OrphanList)
     }
 
     /// Until they are here.
@@ -75,17 +76,17 @@ private struct PendingBequest {
     private let deadline: Instant
     /// Nil until it was asked.
     private var silentUntil: Instant?
-    private var receipt: BequestReceipt
+    private var receipt: OrphanReceipt
 
     init(_ notice: ReleaseNotice, key: NoticeKey, from sender: NoticeListener.Correspondent, at now: Instant) {
         self.notice = notice
         self.key = key
         self.sender = sender
         deadline = now + Self.patience
-        receipt = BequestReceipt(at: now)
+        receipt = OrphanReceipt(at: now)
     }
 
-    mutating func take(_ note: BequestNote, at now: Instant) {
+    mutating func take(_ note: OrphanNote, at now: Instant) {
         guard note.node == notice.node, note.term == notice.term else { return }
         switch note.content {
         case .part(let offset, let total, let bytes):
@@ -101,7 +102,7 @@ private struct PendingBequest {
         guard leader == view.raft.id else { return .over }
         guard !view.heldAddresses.isEmpty else { return .waits }
         if let whole = receipt.whole {
-            do throws(DecodingFault) { return .legacy(try Legacy(decoding: whole)) } catch {
+            do throws(DecodingFault) { return .list(try OrphanList(decoding: whole)) } catch {
                 Log.error("vip: cannot read the connections of node \(notice.node): \(error)")
                 return .over
             }
@@ -119,7 +120,7 @@ private struct PendingBequest {
         for _ in 0..<3 { say(.taken(holder: view.raft.id)) }
     }
 
-    private func say(_ content: BequestNote.Content) {
-        sender.send(BequestNote(node: notice.node, term: notice.term, content).encoded(key: key))
+    private func say(_ content: OrphanNote.Content) {
+        sender.send(OrphanNote(node: notice.node, term: notice.term, content).encoded(key: key))
     }
 }

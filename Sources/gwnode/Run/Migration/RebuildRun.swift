@@ -1,6 +1,7 @@
 import Gateway
 import Glibc
 import Posix
+import VirtualIP
 
 /// Carries out one `Rebuild`, from the claim of the addresses until each connection goes on or ends.
 struct RebuildRun: ~Copyable {

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// What the thread of `ConnectionRebuilder` holds, and what it does with each message.
 struct RebuildThread: ~Copyable {
@@ -9,7 +10,7 @@ struct RebuildThread: ~Copyable {
     private let mute: ResetMute?
     private var connections = SharedConnections()
     private var turnover = AddressTurnover()
-    private var bequests = UnsettledBequests()
+    private var orphans = UnsettledOrphans()
     private(set) var endings = EndingRun()
     private var send: ConnectionRebuilder.Send = { _, _ in }
 
@@ -20,11 +21,11 @@ struct RebuildThread: ~Copyable {
     }
 
     /// When `turn` is due, whatever is heard.
-    var nextDeadline: Instant? { [bequests.deadline, endings.nextDeadline].compactMap(\.self).min() }
+    var nextDeadline: Instant? { [orphans.deadline, endings.nextDeadline].compactMap(\.self).min() }
 
     /// To be called after the messages: what is due by now.
     mutating func turn() {
-        end(bequests.expire(at: .now()))
+        end(orphans.expire(at: .now()))
         endings.turn()
         tally.known(connections.resting)
     }
@@ -32,16 +33,16 @@ struct RebuildThread: ~Copyable {
     mutating func shared(_ bytes: [UInt8], by node: NodeID) {
         let records = records(bytes, of: node)
         take(records, from: node)
-        forsake(turnover.concede(records.lazy.map(\.local.ip)), for: node)
+        abandon(turnover.concede(records.lazy.map(\.local.ip)), for: node)
     }
 
-    mutating func moved(_ offer: HandoverOffer, by node: NodeID) {
+    mutating func moved(_ offer: MigrationOffer, by node: NodeID) {
         connections.forget(to: Set(offer.addresses))
         take(offer.left, from: node)
     }
 
     /// Ends those that do not go on here, where the addresses are.
-    mutating func forsaken(_ bytes: [UInt8], by node: NodeID) {
+    mutating func abandoned(_ bytes: [UInt8], by node: NodeID) {
         let records = records(bytes, of: node).filter { turnover.held.contains($0.local.ip) }
         let present = Set(ConnectionCensus.knownFlows(to: Set(records.map(\.local.ip))))
         let absent = records.filter { !present.contains($0.flow) }
@@ -56,10 +57,10 @@ struct RebuildThread: ~Copyable {
 
     mutating func stayed(at addresses: Set<IPAddress>) { connections.forget(to: addresses) }
 
-    mutating func bequeathed(by node: NodeID) { connections.bequeath(from: node) }
+    mutating func orphaned(by node: NodeID) { connections.orphan(from: node) }
 
-    mutating func inherited(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
-        end(bequests.settle(goingOn: flows, ended: ended.filter { turnover.held.contains($0.local.ip) }))
+    mutating func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
+        end(orphans.settle(goingOn: flows, ended: ended.filter { turnover.held.contains($0.local.ip) }))
     }
 
     func leaderless() { mute?.mute(connections.addresses) }
@@ -71,7 +72,7 @@ struct RebuildThread: ~Copyable {
         endings.keep(to: addresses)
         let taken = connections.take(to: gained, at: .now())
         rebuild(taken.records)
-        bequests.add(taken.bequeathed, at: .now())
+        orphans.add(taken.orphaned, at: .now())
     }
 
     func stop() { mute?.unmute() }
@@ -91,12 +92,12 @@ struct RebuildThread: ~Copyable {
 
     /// Drops connections to addresses that `node` has now. It is told of all that are dropped: of young ones, and of those
     /// that were busy in a move, it knows nothing.
-    private func forsake(_ addresses: Set<IPAddress>, for node: NodeID) {
+    private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
         if addresses.isEmpty { return }
         for records in ConnectionRecords.notes(of: ConnectionCensus.knownFlows(to: addresses)) {
-            send(.forsaken(records.encoded()), node)
+            send(.abandoned(records.encoded()), node)
         }
-        workers.forsake(addresses)
+        workers.abandon(addresses)
     }
 
     private mutating func rebuild(_ records: [ConnectionRecord]) {

@@ -2,6 +2,7 @@ import Gateway
 import Glibc
 import Posix
 import Raft
+import VirtualIP
 
 /// This process takes the place of another one of the node.
 extension GatewayNode {
@@ -12,14 +13,14 @@ extension GatewayNode {
     private static let renewalPatience = UpgradeSequence.Limit.switching / 2
 
     /// Tells the former process how this one does, and takes the connections of clients from it, on a thread of its own.
-    func succeed(_ predecessor: Predecessor, _ inheritance: Heritage) throws(StartFailure) {
+    func takeOver(from oldProcess: OldProcess, _ passed: PassedNode) throws(StartFailure) {
         let thread = try StartFailure.wrap { () throws(SystemError) in
-            try Posix.Thread(name: "succession", stackBytes: 1 << 20) { [self] in
+            try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
                 let patience = Instant.now() + Self.renewalPatience
-                while !servesWell(inheritance, renewalsUntil: patience) { _ = poll(nil, 0, Self.pauseMilliseconds) }
-                predecessor.tell(.serves)
+                while !servesWell(passed, renewalsUntil: patience) { _ = poll(nil, 0, Self.pauseMilliseconds) }
+                oldProcess.tell(.serves)
                 workers.dropInherited()
-                takeConnections(from: predecessor)
+                takeConnections(from: oldProcess)
             }
         }
         thread.detach()
@@ -27,8 +28,8 @@ extension GatewayNode {
 
     /// Whether it does what the former process did: it is a member of the cluster, and serves on the same listeners. The
     /// former process does not wait for that for ever.
-    private func servesWell(_ inheritance: Heritage, renewalsUntil patience: Instant) -> Bool {
-        guard let raft = view.current?.raft, raft.hasQuorum || !inheritance.hadQuorum else { return false }
+    private func servesWell(_ passed: PassedNode, renewalsUntil patience: Instant) -> Bool {
+        guard let raft = view.current?.raft, raft.hasQuorum || !passed.hadQuorum else { return false }
         var missing = workers.inherited
         // Who does not lead any more has no use for what only the leader listens on, or who was lent it.
         let virtual = Set(serving.configuration?.virtualAddresses ?? [])
@@ -41,24 +42,24 @@ extension GatewayNode {
         return missing.isEmpty
     }
 
-    private func takeConnections(from predecessor: Predecessor) {
+    private func takeConnections(from oldProcess: OldProcess) {
         let proof = Instant.now() + Self.provingTime
         while true {
             let until = isProven ? Instant.distantFuture : proof
-            if let connections = predecessor.connections(until: until) {
+            if let connections = oldProcess.connections(until: until) {
                 if connections.isEmpty { break }
                 workers.takeIn(connections)
             }
             if !isProven, Instant.now() >= proof, view.current?.raft.hasQuorum == true || failureReason == nil {
-                prove(to: predecessor)
+                prove(to: oldProcess)
             }
         }
         // A former process that was killed leaves this one alone.
-        if !isProven { prove(to: predecessor) }
+        if !isProven { prove(to: oldProcess) }
     }
 
-    private func prove(to predecessor: Predecessor) {
-        predecessor.tell(.proven)
+    private func prove(to oldProcess: OldProcess) {
+        oldProcess.tell(.proven)
         noteProven()
     }
 }

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Another process of the node takes the place of this one.
 extension GatewayNode {
@@ -63,12 +64,12 @@ extension GatewayNode {
             leave(run)
         case .upgraded(let version):
             Log.info(
-                "upgrade: process \(run.successorPID ?? 0) of version \(version) has taken over",
-                [.event("upgrade-done"), .version(version), .pid(run.successorPID ?? 0)])
+                "upgrade: process \(run.newProcessID ?? 0) of version \(version) has taken over",
+                [.event("upgrade-done"), .version(version), .pid(run.newProcessID ?? 0)])
             done(
                 .success(
                     UpgradeDocument(
-                        from: gwnodeVersion, to: version, pid: run.successorPID ?? 0,
+                        from: gwnodeVersion, to: version, pid: run.newProcessID ?? 0,
                         pauseMilliseconds: run.pause?.milliseconds ?? 0,
                         connectionsHandedOver: run.connectionsHandedOver,
                         connectionsLeft: Int(workers.statistics.clientConnections))))
@@ -92,7 +93,7 @@ extension GatewayNode {
 
     /// Serves what could not go along until it ends.
     private func leave(_ run: UpgradeRun) {
-        if let pid = run.successorPID { ServiceManager().handOver(to: pid) }
+        if let pid = run.newProcessID { ServiceManager().handOver(to: pid) }
         // What is left here ends soon, or is a stream that asks for no backend any more.
         prober.stop()
         // The answer to whoever asked for the upgrade has to get out, however soon this process has nothing left to do.
@@ -140,11 +141,11 @@ extension GatewayNode {
 
     /// Ends consensus and all that hangs on it, and leaves addresses, listeners and connections as they are. Nil when the
     /// node fails over it.
-    func suspend() -> Estate? {
+    func suspend() -> SuspendedNode? {
         let hadQuorum = view.current?.raft.hasQuorum ?? false
         let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.descriptor].map(FileDescriptor.copy)
         let noticeSocket = notices.map { FileDescriptor.copy(of: $0.descriptor) }
-        admin.leaveToSuccessor()
+        admin.leaveToNewProcess()
         raft.perform { $0.leaveAddresses() }
         limits.stop()
         let (isSuspended, continuation) = raft.suspend()
@@ -156,9 +157,9 @@ extension GatewayNode {
         let passed = passGuard?()
         stopControl()
         notices?.stop()
-        heir?.stop()
-        outliving?.stop()
-        return Estate(
+        importer?.stop()
+        recovery?.stop()
+        return SuspendedNode(
             continuation: continuation, hadQuorum: hadQuorum, listeners: workers.sharedListeners, sockets: sockets,
             notices: noticeSocket, passed: passed)
     }

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 /// The process that is to take this one's place, as this one sees it.
-final class Successor {
+final class NewProcess {
     /// The first argument of the program; the node file is the second.
     static let command = "take-over"
 

@@ -3,9 +3,10 @@ import Gateway
 import Glibc
 import Posix
 import Raft
+import VirtualIP
 
 /// The process whose place this one takes, as this one sees it.
-final class Predecessor: Sendable {
+final class OldProcess: Sendable {
     /// The former process does all of its part within a second or two.
     private static let patience = Nanoseconds.seconds(20)
 
@@ -32,7 +33,7 @@ final class Predecessor: Sendable {
     /// - Parameter own: what this process would offer.
     func takeOver(
         _ node: NodeConfiguration, _ own: UpgradeOffer, version: String
-    ) throws(StartFailure) -> Heritage {
+    ) throws(StartFailure) -> PassedNode {
         guard case (.offer(let offer), _) = try next() else {
             throw StartFailure("the running node did not start the upgrade protocol")
         }
@@ -42,11 +43,11 @@ final class Predecessor: Sendable {
         while true {
             switch try next(for: Self.patience) {
             case (.listeners(let address), let sockets): listeners[address, default: []] += sockets
-            case (.estate(let estate), let descriptors):
-                guard let inheritance = Heritage(estate, descriptors, listeners: listeners) else {
+            case (.state(let state), let descriptors):
+                guard let passed = PassedNode(state, descriptors, listeners: listeners) else {
                     throw StartFailure("the running node sent incomplete data")
                 }
-                return inheritance
+                return passed
             case _: throw StartFailure("the running node sent an unexpected message")
             }
         }
@@ -89,22 +90,22 @@ final class Predecessor: Sendable {
 }
 
 /// What a former process of the node left. The descriptors are the taker's.
-struct Heritage: Sendable {
-    let raft: RaftHeritage
+struct PassedNode: Sendable {
+    let raft: PassedRaft
     let admin: Int32
     let notices: Int32?
     let `guard`: PassedGuard?
     let listeners: [SocketAddress: [Int32]]
     let hadQuorum: Bool
 
-    init?(_ estate: UpgradeEstate, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
-        let ofGuard = estate.watch == nil ? 0 : PassedGuard.descriptorCount
-        guard descriptors.count == 3 + (estate.hasNotices ? 1 : 0) + ofGuard else { return nil }
-        raft = RaftHeritage(lock: descriptors[0], listener: descriptors[1], continuation: estate.continuation)
+    init?(_ state: PassedState, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
+        let ofGuard = state.watch == nil ? 0 : PassedGuard.descriptorCount
+        guard descriptors.count == 3 + (state.hasNotices ? 1 : 0) + ofGuard else { return nil }
+        raft = PassedRaft(lock: descriptors[0], listener: descriptors[1], continuation: state.continuation)
         admin = descriptors[2]
-        notices = estate.hasNotices ? descriptors[3] : nil
-        `guard` = estate.watch.flatMap { PassedGuard($0, descriptors.suffix(ofGuard)) }
+        notices = state.hasNotices ? descriptors[3] : nil
+        `guard` = state.watch.flatMap { PassedGuard($0, descriptors.suffix(ofGuard)) }
         self.listeners = listeners
-        hadQuorum = estate.hadQuorum
+        hadQuorum = state.hadQuorum
     }
 }

@@ -1,6 +1,7 @@
 import Gateway
 import Glibc
 import Posix
+import VirtualIP
 
 /// Whether this process would serve all that the one serves whose place it is to take. Files may have become unusable since
 /// that one read them; to be asked as long as it can still go on.

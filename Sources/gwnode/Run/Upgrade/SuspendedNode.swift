@@ -2,10 +2,11 @@ import Gateway
 import Glibc
 import Posix
 import Raft
+import VirtualIP
 
 /// What a process that was suspended leaves to the next one. Its descriptors are copies, kept until the next process is
 /// known to do well: what waits in the queue of a socket is lost only when nobody has it any more.
-final class Estate {
+final class SuspendedNode {
     private let continuation: Continuation?
     private let hadQuorum: Bool
     private let listeners: [SocketAddress: [Int32]]
@@ -36,16 +37,16 @@ final class Estate {
     }
 
     /// False when it does not take all.
-    func give(to successor: Successor, continuing: Bool) -> Bool {
+    func give(to newProcess: NewProcess, continuing: Bool) -> Bool {
         for (address, descriptors) in listeners {
             for part in descriptors.pieces(of: DescriptorChannel.descriptors) {
-                guard successor.send(.listeners(address), Array(part)) else { return false }
+                guard newProcess.send(.listeners(address), Array(part)) else { return false }
             }
         }
-        let estate = UpgradeEstate(
+        let state = PassedState(
             continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNotices: notices != nil,
             watch: passed?.watch)
-        return successor.send(.estate(estate), sockets + extras)
+        return newProcess.send(.state(state), sockets + extras)
     }
 
     /// The end of the lease, or of the grant, that the next process may go on with; nil when there is none.

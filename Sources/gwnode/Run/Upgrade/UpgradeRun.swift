@@ -2,6 +2,7 @@ import Gateway
 import Glibc
 import Posix
 import Raft
+import VirtualIP
 
 /// One upgrade, on a thread of its own: carries out what `UpgradeSequence` decides.
 final class UpgradeRun {
@@ -19,10 +20,10 @@ final class UpgradeRun {
     private let program: String
     private var sequence = UpgradeSequence()
     private var events: [UpgradeSequence.Event] = []
-    private var successor: Successor?
-    private var estate: Estate?
+    private var newProcess: NewProcess?
+    private var suspended: SuspendedNode?
     private var departing: DepartingConnections?
-    /// Connections that the successor has not taken yet.
+    /// Connections that the new process has not taken yet.
     private var resting: [DetachedSocket] = []
     private var outcome: UpgradeSequence.Outcome?
     /// When addresses that this process itself listens on have to be given up.
@@ -36,7 +37,7 @@ final class UpgradeRun {
         self.program = program
     }
 
-    var successorPID: pid_t? { successor?.pid }
+    var newProcessID: pid_t? { newProcess?.pid }
 
     /// Returns when the sequence is over.
     func run() -> UpgradeSequence.Outcome {
@@ -47,7 +48,7 @@ final class UpgradeRun {
             carryOut(sequence.take(event, at: .now()))
         }
         // The next process has what it needs.
-        estate = nil
+        suspended = nil
         return outcome ?? .failed(because: "the upgrade ended without a result")
     }
 
@@ -75,21 +76,21 @@ final class UpgradeRun {
         carry()
         var until = min(sequence.deadline, leaseEnd)
         if departing != nil { until = min(until, .now() + Self.busyPause) }
-        guard let successor else { return .ended }
-        switch successor.receive(until: until) {
+        guard let newProcess else { return .ended }
+        switch newProcess.receive(until: until) {
         case .nothing: return Instant.now() >= sequence.deadline ? .timeIsOver : nil
-        case .end: return .refused(successor.end)
+        case .end: return .refused(newProcess.end)
         case .unreadable: return .refused("cannot read the new process's message; its version may be incompatible")
-        case .message(let message): return event(of: message, from: successor)
+        case .message(let message): return event(of: message, from: newProcess)
         }
     }
 
-    private func event(of message: UpgradeMessage, from successor: Successor) -> UpgradeSequence.Event? {
+    private func event(of message: UpgradeMessage, from newProcess: NewProcess) -> UpgradeSequence.Event? {
         switch message {
         case .hello:
             let offer = UpgradeOffer(
                 node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? GuardOrder.version : 0)
-            return successor.send(.offer(offer)) ? nil : .ended
+            return newProcess.send(.offer(offer)) ? nil : .ended
         case .prepared(let version): return .prepared(version: version)
         case .refused(let reason): return .refused(reason)
         case .begins: return .begins
@@ -99,7 +100,7 @@ final class UpgradeRun {
             pause = suspendedAt.map { .now() - $0 }
             return .serves
         case .proven: return .proven
-        case .offer, .listeners, .estate, .connections: return .refused("the new process sent an unexpected message")
+        case .offer, .listeners, .state, .connections: return .refused("the new process sent an unexpected message")
         }
     }
 
@@ -109,14 +110,14 @@ final class UpgradeRun {
         case .askForTime: askForTime()
         case .suspend: suspend()
         case .give(let continuing):
-            guard let successor, let estate, estate.give(to: successor, continuing: continuing) else {
+            guard let newProcess, let suspended, suspended.give(to: newProcess, continuing: continuing) else {
                 return events.append(.ended)
             }
         case .handOver: handOver()
         case .kill:
-            guard let successor else { return }
-            if !successor.kill() { events = [.broken("cannot stop the new process \(successor.pid ?? 0)")] }
-            self.successor = nil
+            guard let newProcess else { return }
+            if !newProcess.kill() { events = [.broken("cannot stop the new process \(newProcess.pid ?? 0)")] }
+            self.newProcess = nil
         case .conclude(let outcome): self.outcome = outcome
         }
     }
@@ -126,7 +127,7 @@ final class UpgradeRun {
             Log.error("upgrade: the new process failed; starting the previous version again")
         }
         do throws(SystemError) {
-            successor = try Successor(
+            newProcess = try NewProcess(
                 program: candidate == .new ? program : "/proc/self/exe", configPath: node.configPath)
             events.append(.started)
         } catch { events.append(.notStarted("\(error)")) }
@@ -157,11 +158,11 @@ final class UpgradeRun {
 
     private func suspend() {
         suspendedAt = .now()
-        guard let estate = node.suspend() else {
+        guard let suspended = node.suspend() else {
             return events.append(.broken("consensus did not stop; see the previous log lines"))
         }
-        self.estate = estate
-        if !node.hasGuard, let end = estate.leaseEnd(node.timing.pause) { leaseEnd = end }
+        self.suspended = suspended
+        if !node.hasGuard, let end = suspended.leaseEnd(node.timing.pause) { leaseEnd = end }
         events.append(.suspended)
     }
 
@@ -191,7 +192,7 @@ final class UpgradeRun {
                 bytes += socket.unread.count
             }
             let message = UpgradeMessage.connections(unread: batch.map(\.unread))
-            guard successor?.send(message, batch.map(\.descriptor)) == true else {
+            guard newProcess?.send(message, batch.map(\.descriptor)) == true else {
                 // Another process may take them yet.
                 if sequence.isOver { drop() }
                 return

@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!)
 

@@ -1,6 +1,6 @@
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private func records(_ count: Int, to address: String = "10.0.0.100") -> [ConnectionRecord] {
     (0..<count).map {

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let service = IPAddress("10.0.0.100")!
 

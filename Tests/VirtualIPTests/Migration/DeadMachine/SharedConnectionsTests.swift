@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let four = IPAddress("10.0.0.100")!
 private let six = IPAddress("fd00::100")!
@@ -54,7 +55,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         #expect(shared.resting == 3)
         _ = shared.take([busy(2)], from: NodeID(1), at: start)
         #expect(shared.resting == 2)
-        shared.bequeath(from: NodeID(2))
+        shared.orphan(from: NodeID(2))
         #expect(shared.resting == 1)
         shared.forget(to: [six])
         #expect(shared.count == 3 && shared.resting == 0)
@@ -94,11 +95,11 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         var shared = SharedConnections()
         _ = shared.take([record(1), record(3)], from: NodeID(1), at: start)
         _ = shared.take([record(2)], from: NodeID(2), at: start)
-        shared.bequeath(from: NodeID(1))
+        shared.orphan(from: NodeID(1))
         // Its next process has another connection at that place.
         _ = shared.take([record(3, send: 9)], from: NodeID(1), at: start)
         let taken = shared.take(to: [four], at: start)
-        #expect(taken.bequeathed == [record(1)])
+        #expect(taken.orphaned == [record(1)])
         #expect(Set(taken.records) == [record(2), record(3, send: 9)])
         #expect(shared.count == 0)
     }
@@ -119,9 +120,9 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
     @Test func roundTripWithinANote() throws {
         #expect(try ConnectionRecords(decoding: records.encoded()) == records)
         let many = ConnectionRecords((0..<UInt32(ConnectionRecords.limit)).map { record($0) })
-        let note = HandoverNote.shared(many.encoded())
+        let note = MigrationNote.shared(many.encoded())
         #expect(note.encoded().count <= 1 << 20)
-        guard case .shared(let bytes) = try HandoverNote(decoding: note.encoded()) else {
+        guard case .shared(let bytes) = try MigrationNote(decoding: note.encoded()) else {
             Issue.record("another note")
             return
         }

@@ -1,8 +1,8 @@
 import CLinux
-import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// What a guard makes of connections whose gateway was killed at any point. The test is the gateway, and its client.
 @Suite struct CustodyKeeperTests {

@@ -2,56 +2,57 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
 @Suite struct BequestNoteTests {
     private let key = NoticeKey(first: 1, second: 2)
-    private let notes: [BequestNote] = [
-        BequestNote(node: NodeID(1), term: Term(4), .ask(holder: NodeID(2), term: Term(5), offset: 2400, count: 64)),
-        BequestNote(node: NodeID(1), term: Term(4), .part(offset: 1200, total: 1203, [1, 2, 3])),
-        BequestNote(node: NodeID(1), term: Term(4), .taken(holder: NodeID(2))),
+    private let notes: [OrphanNote] = [
+        OrphanNote(node: NodeID(1), term: Term(4), .ask(holder: NodeID(2), term: Term(5), offset: 2400, count: 64)),
+        OrphanNote(node: NodeID(1), term: Term(4), .part(offset: 1200, total: 1203, [1, 2, 3])),
+        OrphanNote(node: NodeID(1), term: Term(4), .taken(holder: NodeID(2))),
     ]
 
     @Test func signedOnesAreRead() {
-        for note in notes { #expect(BequestNote(note.encoded(key: key)) { $0 == NodeID(1) ? key : nil } == note) }
+        for note in notes { #expect(OrphanNote(note.encoded(key: key)) { $0 == NodeID(1) ? key : nil } == note) }
     }
 
     @Test func anythingElseIsNot() {
         for note in notes {
             let bytes = note.encoded(key: key)
-            #expect(BequestNote(bytes) { _ in nil } == nil)
-            #expect(BequestNote(bytes) { _ in NoticeKey(first: 1, second: 3) } == nil)
-            #expect(BequestNote(bytes + [0]) { _ in key } == nil)
+            #expect(OrphanNote(bytes) { _ in nil } == nil)
+            #expect(OrphanNote(bytes) { _ in NoticeKey(first: 1, second: 3) } == nil)
+            #expect(OrphanNote(bytes + [0]) { _ in key } == nil)
             for position in bytes.indices {
                 var forged = bytes
                 forged[position] ^= 1
-                #expect(BequestNote(forged) { _ in key } == nil)
-                #expect(BequestNote(Array(bytes.prefix(position))) { _ in key } == nil)
+                #expect(OrphanNote(forged) { _ in key } == nil)
+                #expect(OrphanNote(Array(bytes.prefix(position))) { _ in key } == nil)
             }
         }
     }
 
     @Test func aPartIsOnePacket() {
-        let part = [UInt8](repeating: 0, count: BequestNote.partBytes)
-        let note = BequestNote(node: NodeID(1), term: Term(1), .part(offset: 0, total: .max, part))
-        #expect(note.encoded(key: key).count <= BequestNote.datagramLimit)
+        let part = [UInt8](repeating: 0, count: OrphanNote.partBytes)
+        let note = OrphanNote(node: NodeID(1), term: Term(1), .part(offset: 0, total: .max, part))
+        #expect(note.encoded(key: key).count <= OrphanNote.datagramLimit)
     }
 }
 
 @Suite struct BequestReceiptTests {
     private let description = (0..<200_001).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
 
-    private func parts(of question: BequestReceipt.Question) -> [(offset: UInt32, bytes: [UInt8])] {
+    private func parts(of question: OrphanReceipt.Question) -> [(offset: UInt32, bytes: [UInt8])] {
         (0..<Int(question.count)).compactMap { index in
-            let offset = Int(question.offset) + index * BequestNote.partBytes
+            let offset = Int(question.offset) + index * OrphanNote.partBytes
             guard offset < description.count else { return nil }
-            return (UInt32(offset), Array(description[offset...].prefix(BequestNote.partBytes)))
+            return (UInt32(offset), Array(description[offset...].prefix(OrphanNote.partBytes)))
         }
     }
 
     @Test func withoutLossesNobodyWaits() throws {
-        var receipt = BequestReceipt(at: at(0))
+        var receipt = OrphanReceipt(at: at(0))
         var questions = 0
         while receipt.whole == nil {
             let next = receipt.due(at: at(0))
@@ -70,7 +71,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     @Test(arguments: UInt64(1)...50)
     func lostRepeatedAndReorderedPartsDoNotMatter(seed: UInt64) {
         var random = RandomSource(seed: seed)
-        var receipt = BequestReceipt(at: at(0))
+        var receipt = OrphanReceipt(at: at(0))
         var now: UInt64 = 0
         while receipt.whole == nil, now < 10_000 {
             now += 1
@@ -88,7 +89,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     }
 
     @Test func whatDoesNotFitIsIgnored() {
-        var receipt = BequestReceipt(at: at(0))
+        var receipt = OrphanReceipt(at: at(0))
         receipt.take(offset: 0, total: .max, [1], at: at(0))
         receipt.take(offset: 0, total: 0, [], at: at(0))
         #expect(receipt.whole == nil)

@@ -1,8 +1,8 @@
 import CLinux
-import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 @Suite struct ConnectionCensusTests {
     /// Also those that no worker has accepted yet, and those over IPv4 to a socket that listens for both.

@@ -1,8 +1,8 @@
-import Gateway
 import Glibc
 import Namespaces
 import Posix
 import Testing
+import VirtualIP
 
 @Suite(.enabled(if: Namespace.obstacle == nil, Comment(rawValue: Namespace.obstacle ?? "")))
 struct ConnectionLeftoverTests {

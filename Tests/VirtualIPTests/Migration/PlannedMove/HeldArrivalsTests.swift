@@ -1,10 +1,10 @@
 import CLinux
-import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 private let mine: [UInt8] = [2, 0, 0, 0, 0, 1]
-private let heir: [UInt8] = [2, 0, 0, 0, 0, 2]
+private let nextHolder: [UInt8] = [2, 0, 0, 0, 0, 2]
 private let client: [UInt8] = [2, 0, 0, 0, 0, 9]
 private let four = IPAddress("10.0.0.100")!
 private let six = IPAddress("fd00::100")!
@@ -46,10 +46,10 @@ private let six = IPAddress("fd00::100")!
         let packet = Self.packet4(four)
         #expect(take(packet).isEmpty && take(packet).isEmpty)
         #expect(announce(four, by: mine).isEmpty)
-        let passedOn = announce(four, by: heir)
-        #expect(passedOn.count == 2 && passedOn.allSatisfy { $0.target == heir })
-        #expect(announce(four, by: heir).isEmpty)
-        #expect(take(packet).map(\.target) == [heir])
+        let passedOn = announce(four, by: nextHolder)
+        #expect(passedOn.count == 2 && passedOn.allSatisfy { $0.target == nextHolder })
+        #expect(announce(four, by: nextHolder).isEmpty)
+        #expect(take(packet).map(\.target) == [nextHolder])
     }
 
     /// Until the next holder has made them; whoever asks for a connection need not wait for that.
@@ -60,7 +60,7 @@ private let six = IPAddress("fd00::100")!
         #expect(take(first).isEmpty && take(later).isEmpty)
         #expect(arrivals.connectionsAreThere().isEmpty, "nobody has the address")
         arrivals.awaitsConnections = true
-        #expect(announce(four, by: heir).map { $0.packet.bytes[33] } == [0x02])
+        #expect(announce(four, by: nextHolder).map { $0.packet.bytes[33] } == [0x02])
         #expect(take(first).count == 1 && take(later).isEmpty)
         #expect(arrivals.connectionsAreThere().map { $0.packet.bytes[33] } == [0x18, 0x18])
         #expect(arrivals.connectionsAreThere().isEmpty)
@@ -77,7 +77,7 @@ private let six = IPAddress("fd00::100")!
         #expect(letIn.map { $0.bytes[33] } == [0x02])
         let packet = try #require(letIn.first).bytes
         #expect(Announcement.internetChecksum(Array(packet[12..<20]) + [0, 6, 0, 20] + packet[20...]) == 0)
-        #expect(announce(four, by: heir).isEmpty && announce(six, by: heir).count == 1)
+        #expect(announce(four, by: nextHolder).isEmpty && announce(six, by: nextHolder).count == 1)
         #expect(arrivals.letIn([four]).isEmpty)
         _ = take(Self.packet4(four))
         #expect(arrivals.letIn([four]).count == 1, "whoever had announced it does not get what comes later")
@@ -85,7 +85,7 @@ private let six = IPAddress("fd00::100")!
 
     @Test mutating func checksumsAreMade() throws {
         _ = take(Self.packet4(four) + [0, 0, 0, 0, 0, 0])
-        let packet = try #require(announce(four, by: heir).first).packet.bytes
+        let packet = try #require(announce(four, by: nextHolder).first).packet.bytes
         #expect(packet.count == 40, "the link's padding is not passed on")
         let pseudoHeader = Array(packet[12..<20]) + [0, 6, 0, 20]
         #expect(Announcement.internetChecksum(pseudoHeader + packet[20...]) == 0)
@@ -94,10 +94,10 @@ private let six = IPAddress("fd00::100")!
 
     @Test mutating func sixIsPassedOnToo() throws {
         #expect(arrivals.take(Self.packet6(six), protocolNumber: ETH_P_IPV6, from: client).isEmpty)
-        #expect(announce(four, by: heir).isEmpty)
-        let forward = try #require(announce(six, by: heir).first)
+        #expect(announce(four, by: nextHolder).isEmpty)
+        let forward = try #require(announce(six, by: nextHolder).first)
         let packet = forward.packet.bytes
-        #expect(forward.packet.version == .six && forward.target == heir)
+        #expect(forward.packet.version == .six && forward.target == nextHolder)
         let pseudoHeader = Array(packet[8..<40]) + [0, 20, 0, 6]
         #expect(Announcement.internetChecksum(pseudoHeader + packet[40...]) == 0)
     }
@@ -107,12 +107,12 @@ private let six = IPAddress("fd00::100")!
             Self.packet4(IPAddress("10.0.0.1")!), Self.packet4(four, flags: 0x12), Self.packet4(four, flags: 0x10),
             Self.packet4(four, fragment: 0x20), Array(Self.packet4(four).prefix(39)), [],
         ] { #expect(take(packet).isEmpty) }
-        #expect(announce(four, by: heir).isEmpty)
+        #expect(announce(four, by: nextHolder).isEmpty)
     }
 
     @Test mutating func onlySoManyAreKept() {
         for _ in 0...HeldArrivals.Limit.packets { _ = take(Self.packet4(four)) }
-        #expect(announce(four, by: heir).count == HeldArrivals.Limit.packets)
+        #expect(announce(four, by: nextHolder).count == HeldArrivals.Limit.packets)
     }
 
     /// A packet with `payload` behind a segment's head with twelve bytes of options.
@@ -128,7 +128,7 @@ private let six = IPAddress("fd00::100")!
         arrivals.scope = .everything
         for flags: UInt8 in [0x10, 0x18, 0x11, 0x02] { #expect(take(Self.packet4(four, flags: flags)).isEmpty) }
         #expect(take(Self.packet4(IPAddress("10.0.0.1")!, flags: 0x10)).isEmpty)
-        #expect(announce(four, by: heir).count == 4)
+        #expect(announce(four, by: nextHolder).count == 4)
         #expect(take(Self.packet4(four, flags: 0x10)).count == 1)
     }
 
@@ -137,7 +137,7 @@ private let six = IPAddress("fd00::100")!
         arrivals.scope = .everything
         let payload = (0..<10_001).map { UInt8(truncatingIfNeeded: $0 &* 31) }
         _ = take(Self.data4(payload))
-        let pieces = announce(four, by: heir).map(\.packet.bytes)
+        let pieces = announce(four, by: nextHolder).map(\.packet.bytes)
         #expect(pieces.count == 7)
         var sequence: UInt32 = 1
         var bytes: [UInt8] = []
@@ -163,7 +163,7 @@ private let six = IPAddress("fd00::100")!
         for _ in 0..<HeldArrivals.Limit.bytes / payload + 10 {
             _ = take(Self.data4([UInt8](repeating: 1, count: payload)))
         }
-        let kept = announce(four, by: heir).reduce(0) { $0 + $1.packet.bytes.count - 52 }
+        let kept = announce(four, by: nextHolder).reduce(0) { $0 + $1.packet.bytes.count - 52 }
         #expect(kept / payload == HeldArrivals.Limit.bytes / (payload + 52))
     }
 

@@ -1,8 +1,9 @@
 import Gateway
 import Posix
 import Testing
+import VirtualIP
 
-@Suite struct HandoverNoteTests {
+@Suite struct MigrationNoteTests {
     private static let addresses = [IPAddress("10.0.0.100")!, IPAddress("fd00::100")!]
 
     private static func image(_ random: inout RandomSource, bytes: Int) -> TCPConnectionImage {
@@ -35,11 +36,11 @@ import Testing
         }
         var taken: [TCPConnectionImage] = []
         let left = (0..<random.below(5000)).map(Self.left)
-        let offers = HandoverOffer.all(move: 7, of: Self.addresses, images, left: left)
+        let offers = MigrationOffer.all(move: 7, of: Self.addresses, images, left: left)
         for (index, offer) in offers.enumerated() {
-            let bytes = HandoverNote.offer(offer).encoded()
+            let bytes = MigrationNote.offer(offer).encoded()
             #expect(bytes.count <= 1 << 20)
-            #expect(try HandoverNote(decoding: bytes) == .offer(offer))
+            #expect(try MigrationNote(decoding: bytes) == .offer(offer))
             #expect(offer.move == 7 && offer.addresses == Self.addresses)
             #expect(offer.isLast == (index == offers.count - 1))
             #expect(offer.left.map(\.flow) == (offer.isLast ? Array(left.prefix(ConnectionRecords.limit)) : []))
@@ -53,7 +54,7 @@ import Testing
     @Test func whatGoesAlongIsNotLeft() {
         var random = RandomSource(seed: 1)
         let image = Self.image(&random, bytes: 9)
-        let offers = HandoverOffer.all(move: 7, of: Self.addresses, [image], left: [image.flow, Self.left(1)])
+        let offers = MigrationOffer.all(move: 7, of: Self.addresses, [image], left: [image.flow, Self.left(1)])
         #expect(offers.map(\.left) == [ConnectionRecord.all(of: [Self.left(1)])])
     }
 
@@ -61,26 +62,26 @@ import Testing
         var random = RandomSource(seed: 1)
         var image = Self.image(&random, bytes: TCPConnectionImage.queueLimit)
         image.unread = Array(repeating: 0, count: TCPConnectionImage.queueLimit)
-        for offer in HandoverOffer.all(move: 1, of: Self.addresses, [image]) {
-            #expect(HandoverNote.offer(offer).encoded().count <= 4 << 20)
+        for offer in MigrationOffer.all(move: 1, of: Self.addresses, [image]) {
+            #expect(MigrationNote.offer(offer).encoded().count <= 4 << 20)
         }
     }
 
     @Test func whatIsNotANoteIsRefused() throws {
         var random = RandomSource(seed: 1)
-        for note in [HandoverNote.taken(move: 1, count: 2), .withdrawn(move: 3), .forsaken([7, 8])]
-            + HandoverOffer.all(
+        for note in [MigrationNote.taken(move: 1, count: 2), .withdrawn(move: 3), .abandoned([7, 8])]
+            + MigrationOffer.all(
                 move: 9, of: Self.addresses, [Self.image(&random, bytes: 9)], left: [Self.left(1)]
-            ).map(HandoverNote.offer)
+            ).map(MigrationNote.offer)
         {
             let bytes = note.encoded()
-            #expect(try HandoverNote(decoding: bytes) == note)
+            #expect(try MigrationNote(decoding: bytes) == note)
             for length in 0..<bytes.count {
-                #expect(throws: DecodingFault.self) { try HandoverNote(decoding: Array(bytes.prefix(length))) }
+                #expect(throws: DecodingFault.self) { try MigrationNote(decoding: Array(bytes.prefix(length))) }
             }
         }
-        #expect(throws: DecodingFault.self) { try HandoverNote(decoding: [9, 1]) }
-        #expect(throws: DecodingFault.self) { try HandoverNote(decoding: [5, 6]) }
+        #expect(throws: DecodingFault.self) { try MigrationNote(decoding: [9, 1]) }
+        #expect(throws: DecodingFault.self) { try MigrationNote(decoding: [5, 6]) }
     }
 
     /// Bytes that were on their way would be unknown to whoever goes on by the record.
@@ -115,10 +116,10 @@ import Testing
     @Test func connectionsToOtherAddressesAreRefused() {
         var random = RandomSource(seed: 1)
         let (moved, left) = ([Self.image(&random, bytes: 9)], [Self.left(1)])
-        for offer in HandoverOffer.all(move: 1, of: [Self.addresses[1]], moved)
-            + HandoverOffer.all(move: 1, of: [Self.addresses[0]], moved, left: left)
+        for offer in MigrationOffer.all(move: 1, of: [Self.addresses[1]], moved)
+            + MigrationOffer.all(move: 1, of: [Self.addresses[0]], moved, left: left)
         {
-            #expect(throws: DecodingFault.self) { try HandoverNote(decoding: HandoverNote.offer(offer).encoded()) }
+            #expect(throws: DecodingFault.self) { try MigrationNote(decoding: MigrationNote.offer(offer).encoded()) }
         }
     }
 
@@ -126,10 +127,10 @@ import Testing
     func anyBytesAreHarmless(seed: UInt64) {
         var random = RandomSource(seed: seed)
         let image = Self.image(&random, bytes: 20)
-        for offer in HandoverOffer.all(move: seed, of: Self.addresses, [image], left: [Self.left(9)]) {
-            var bytes = HandoverNote.offer(offer).encoded()
+        for offer in MigrationOffer.all(move: seed, of: Self.addresses, [image], left: [Self.left(9)]) {
+            var bytes = MigrationNote.offer(offer).encoded()
             for _ in 0..<4 { bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(random.below(256)) }
-            _ = try? HandoverNote(decoding: bytes)
+            _ = try? MigrationNote(decoding: bytes)
         }
     }
 }

@@ -1,6 +1,7 @@
 import Posix
 import Raft
 import Testing
+import VirtualIP
 import gwnode
 
 private let one = IPAddress("10.0.0.100")!

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// Both ends of a connection over the loopback interface.
 final class ClientAndServer {

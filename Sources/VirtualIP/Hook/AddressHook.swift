@@ -1,0 +1,11 @@
+/// The command of the provider `exec`.
+package struct AddressHook: Hashable, Sendable {
+    /// Resolved against the directory of the node file, if it was relative there.
+    package var command: String
+    package var limits: HookSequence.Limits
+
+    package init(command: String, limits: HookSequence.Limits) {
+        self.command = command
+        self.limits = limits
+    }
+}

@@ -143,25 +143,4 @@ import Testing
         let keys = try TokenKeys(reading: Array(text.utf8))
         #expect(keys.verify(signature, of: Array("\(token[0]).\(token[1])".utf8), by: .es256, keyID: "any"))
     }
-
-    @Test func issuersAreAskedAtMostOnceASecond() {
-        func request(_ number: UInt64) -> PausedRequest {
-            PausedRequest(worker: 0, request: RequestSlot(0), number: number)
-        }
-        func told(_ ends: [(PausedRequest, CredentialVerdict)]) -> [String] { ends.map { "\($0.0.number) \($0.1)" } }
-        let begin = Instant(nanoseconds: 5_000_000_000)
-        var fetches = KeyFetches()
-        #expect(!fetches.begin(at: begin) && fetches.deadline == .distantFuture)
-        fetches.want(request(1))
-        #expect(fetches.begin(at: begin) == true)
-        fetches.want(request(2))
-        #expect(fetches.begin(at: begin + .seconds(9)) == false, "one at a time")
-        #expect(told(fetches.end(isGood: true)) == ["1 wrong", "2 unknown"])
-        fetches.want(request(3))
-        #expect(!fetches.begin(at: begin + .milliseconds(999)) && fetches.deadline == begin + .seconds(1))
-        #expect(fetches.begin(at: begin + .seconds(1)) == true)
-        fetches.want(request(4))
-        #expect(told(fetches.end(isGood: false)) == ["3 unverifiable", "4 unverifiable"])
-        #expect(fetches.waiting == 0 && !fetches.isIdle(at: begin) && fetches.isIdle(at: begin + .seconds(2)))
-    }
 }

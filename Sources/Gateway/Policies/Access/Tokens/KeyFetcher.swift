@@ -1,39 +1,29 @@
 import Glibc
 import Posix
+import Raft
 import Synchronization
 
-/// Gets the keys of issuers, on a thread of its own.
-final class KeyFetcher: Sendable {
+/// Gets the keys of issuers, on a thread of its own: by itself, or as a node of a cluster from the one that asks for all.
+package final class KeyFetcher: Sendable {
     private enum Event: Sendable {
+        case serve([TokenIssuer])
         case want(TokenIssuer, PausedRequest?)
-        case got(TokenIssuer, Result<[UInt8], TokenKeyFault>)
+        case got(KeyAgent.Source, Result<[UInt8], TokenKeyFault>)
+        case follow(KeyAgent.Role)
+        case note([UInt8], NodeID)
+        case agree(IssuerKeys)
         case stop
     }
 
-    private struct Course {
-        let issuer: TokenIssuer
-        var fetches = KeyFetches()
-        /// It was said that the keys can not be had.
-        var isFailing = false
-
-        /// Says once that keys can not be had, and once that they can again.
-        mutating func note(_ fault: TokenKeyFault?) {
-            defer { isFailing = fault != nil }
-            if let fault, !isFailing {
-                Log.warning("authentication: the keys of \(issuer.name) can not be read: \(fault)")
-            } else if fault == nil, isFailing {
-                Log.info("authentication: the keys of \(issuer.name) can be read again")
-            }
-        }
-    }
-
     private static let mailboxCapacity = 8192
-    private static let mostWaiting = 4096
     private static let mostBytes = 1 << 20
     private static let client = HTTPClient(limits: HTTPClient.Limits(time: .seconds(10), bodyBytes: mostBytes))
 
     private let events: Mailbox<Event>
     private let thread = Mutex<Posix.Thread?>(nil)
+    /// To other nodes; nil where there are none.
+    private let sender = Mutex<(@Sendable (_ note: [UInt8], _ node: NodeID) -> Void)?>(nil)
+    private let read = Mutex<[String: IssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
@@ -42,6 +32,9 @@ final class KeyFetcher: Sendable {
         let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(tell) }
         thread.withLock { $0 = started }
     }
+
+    /// Gets the keys of these from now on. To be called before their routing table is published.
+    func serve(_ issuers: some Collection<TokenIssuer>) { events.post(.serve(Array(issuers))) }
 
     /// False where too many wait already.
     /// - Parameter request: nil where nobody waits.
@@ -55,61 +48,85 @@ final class KeyFetcher: Sendable {
         thread.join()
     }
 
+    // In a cluster.
+
+    /// Asks nobody before this node can know who does that.
+    package func join(_ send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void) {
+        sender.withLock { $0 = send }
+        follow(.reader(from: .now() + KeyFetches.pause))
+    }
+
+    package func follow(_ role: KeyAgent.Role) { events.post(.follow(role)) }
+    package func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
+    /// The cluster has agreed on these.
+    package func agree(on keys: IssuerKeys) { events.post(.agree(keys)) }
+
+    /// The keys that this node has read and may share with others, by URL.
+    package var lastRead: [String: IssuerKeys.Entry] { read.withLock { $0 } }
+
     /// The body of the thread.
     private func run(_ tell: (PausedRequest, CredentialVerdict) -> Void) {
-        var courses: [ObjectIdentifier: Course] = [:]
+        var agent = KeyAgent()
+        var shelf = KeyShelf()
         while true {
-            let deadline = courses.values.map(\.fetches.deadline).min() ?? .distantFuture
             var waiting = pollfd(fd: events.descriptor, events: Int16(POLLIN), revents: 0)
-            let pause = deadline == .distantFuture ? -1 : Int32((deadline - .now()).milliseconds.rounded(.up))
-            _ = poll(&waiting, 1, pause)
+            let deadline = agent.nextDeadline
+            let pause = deadline == .distantFuture ? 60_000 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
+            _ = poll(&waiting, 1, Int32(pause))
+            let now = Instant.now()
             for event in events.drain() {
                 switch event {
+                case .serve(let issuers):
+                    shelf.serve(issuers)
+                    for source in agent.serve(shelf.sources) { noteKnown(source, shelf, &agent) }
                 case .want(let issuer, let request):
-                    var course = courses[ObjectIdentifier(issuer)] ?? Course(issuer: issuer)
-                    if let request, course.fetches.waiting >= Self.mostWaiting {
-                        tell(request, .unverifiable)
-                    } else {
-                        course.fetches.want(request)
+                    shelf.add(issuer)
+                    agent.want(issuer.terms.keys, for: request)
+                case .got(let source, let result):
+                    let isGood = shelf.take(result, from: source)
+                    if isGood, case .url(let url) = source { read.withLock { $0[url] = shelf.published(source) } }
+                    agent.noteRead(source, isGood: isGood, shelf.published(source), at: now)
+                case .follow(let role): agent.follow(role)
+                case .note(let bytes, let node):
+                    do throws(DecodingFault) {
+                        agent.received(try KeyNote(decoding: bytes), from: node, at: now)
+                    } catch {
+                        Log.debug("authentication: a note of node \(node) can not be read: \(error)")
                     }
-                    courses[ObjectIdentifier(issuer)] = course
-                case .got(let issuer, let result):
-                    guard var course = courses[ObjectIdentifier(issuer)] else { break }
-                    let fault = Self.take(result, for: issuer)
-                    course.note(fault)
-                    for (request, verdict) in course.fetches.end(isGood: fault == nil) { tell(request, verdict) }
-                    courses[ObjectIdentifier(issuer)] = course
+                case .agree(let keys):
+                    for (url, entry) in keys.entries where shelf.take(entry, from: .url(url)) {
+                        noteKnown(.url(url), shelf, &agent)
+                    }
                 case .stop: return
                 }
             }
-            let now = Instant.now()
-            courses = courses.filter { !$0.value.fetches.isIdle(at: now) || $0.value.isFailing }
-            for (key, course) in courses {
-                var course = course
-                guard course.fetches.begin(at: now) else { continue }
-                courses[key] = course
-                fetch(course.issuer)
+            for output in agent.turn(at: now) {
+                switch output {
+                case .read(let source): fetch(source)
+                case .take(let source, let entry): _ = shelf.take(entry, from: source)
+                case .send(let note, let node): sender.withLock { $0 }?(note.encoded(), node)
+                case .tell(let request, let verdict): tell(request, verdict)
+                }
             }
         }
     }
 
-    private static func take(_ result: Result<[UInt8], TokenKeyFault>, for issuer: TokenIssuer) -> TokenKeyFault? {
-        switch result {
-        case .success(let text): issuer.take(text, at: .now())
-        case .failure(let fault): fault
-        }
+    /// Nobody has to be asked for keys that are here.
+    private func noteKnown(_ source: KeyAgent.Source, _ shelf: KeyShelf, _ agent: inout KeyAgent) {
+        guard let age = shelf.age(of: source, at: .now()) else { return }
+        agent.noteAgreed(source, readAt: .now() - age)
     }
 
-    private func fetch(_ issuer: TokenIssuer) {
-        switch issuer.terms.keys {
+    private func fetch(_ source: KeyAgent.Source) {
+        switch source {
         case .text: break
         case .file(let path):
             do throws(SystemError) {
-                events.post(.got(issuer, .success(try readFile(path, limit: Self.mostBytes))))
-            } catch { events.post(.got(issuer, .failure(TokenKeyFault("\(error)")))) }
+                events.post(.got(source, .success(try readFile(path, limit: Self.mostBytes))))
+            } catch { events.post(.got(source, .failure(TokenKeyFault("\(error)")))) }
         case .url(let text):
             guard let address = WebAddress(text) else {
-                events.post(.got(issuer, .failure(TokenKeyFault("\(text) is no URL"))))
+                events.post(.got(source, .failure(TokenKeyFault("\(text) is no URL"))))
                 return
             }
             Self.client.begin(HTTPCall(.get, address, fields: [("Accept", "application/json")])) { [events] answer in
@@ -119,7 +136,7 @@ final class KeyFetcher: Sendable {
                     case .success(let answer): .failure(TokenKeyFault("\(text) answers with \(answer.status)"))
                     case .failure(let failure): .failure(TokenKeyFault("\(text): \(failure)"))
                     }
-                events.post(.got(issuer, result))
+                events.post(.got(source, result))
             }
         }
     }

@@ -12,8 +12,8 @@ package final class TokenIssuer: @unchecked Sendable {
 
     private struct State {
         var keys: TokenKeys?
-        /// When keys were read last.
-        var readAt = Instant.zero
+        /// When the issuer had them.
+        var readAt = WallTime(millisecondsSince1970: 0)
     }
 
     package let name: String
@@ -27,7 +27,9 @@ package final class TokenIssuer: @unchecked Sendable {
         self.terms = terms
         epoch = .allocate(capacity: 1)
         epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
-        if case .text(let text) = terms.keys { _ = take(Array(text.utf8), at: .distantFuture) }
+        if case .text(let text) = terms.keys, let keys = try? TokenKeys(reading: Array(text.utf8)) {
+            take(keys, readAt: .now())
+        }
     }
 
     deinit {
@@ -35,35 +37,35 @@ package final class TokenIssuer: @unchecked Sendable {
         epoch.deallocate()
     }
 
-    /// Reads keys in place of those that are known.
-    /// - Returns: what is wrong with them; the old ones then stay.
-    package func take(_ text: [UInt8], at now: Instant) -> TokenKeyFault? {
-        let keys: TokenKeys
-        do throws(TokenKeyFault) { keys = try TokenKeys(reading: text) } catch { return error }
+    /// Replaces the keys that are known.
+    package func take(_ keys: TokenKeys, readAt: WallTime) {
         state.withLock { state in
             if let old = state.keys, !keys.contains(old) {
                 epoch.pointee.store(.random(in: 1 ... .max), ordering: .releasing)
             }
-            state = State(keys: keys, readAt: now)
+            state = State(keys: keys, readAt: readAt)
         }
-        return nil
     }
 
-    /// Whether the keys should be read again. Those in the gateway file change with it.
-    func isDue(at now: Instant) -> Bool {
-        let readAt = state.withLock { $0.keys == nil ? .zero : $0.readAt }
-        return switch terms.keys {
-        case .url: readAt + .seconds(600) <= now
-        case .file: readAt + .seconds(5) <= now
-        case .text: false
-        }
+    /// Whether the keys should be read again because a token came. Those of a URL are read at fixed times, and those in the
+    /// gateway file change with it.
+    func isDue(at time: WallTime) -> Bool {
+        guard case .file = terms.keys else { return false }
+        return state.withLock { $0.readAt.millisecondsSince1970 } + 5000 <= time.millisecondsSince1970
+    }
+
+    /// Nil where none count any more.
+    private func keys(at time: WallTime) -> TokenKeys? {
+        let state = state.withLock { $0 }
+        guard case .url = terms.keys else { return state.keys }
+        return time < state.readAt + IssuerKeys.lifetime ? state.keys : nil
     }
 
     package func verdict(on token: SignedToken, at time: WallTime) -> Verdict {
         guard terms.algorithms.contains(token.algorithm),
             let identity = try? terms.identity(of: token.claims, by: name, at: time)
         else { return .invalid }
-        guard let keys = state.withLock({ $0.keys }) else { return .unknownKey }
+        guard let keys = keys(at: time) else { return .unknownKey }
         if keys.verify(token.signature, of: token.signed, by: token.algorithm, keyID: token.keyID) {
             return .valid(identity)
         }

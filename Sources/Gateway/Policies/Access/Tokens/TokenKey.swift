@@ -25,16 +25,19 @@ package final class TokenKey: @unchecked Sendable {
     /// As tokens name it.
     let id: String?
     /// The only one for which it is, if there is one.
-    private let algorithm: TokenAlgorithm?
+    let algorithm: TokenAlgorithm?
     private let material: Material
+    /// In DER; nil for a secret.
+    let publicKey: [UInt8]?
     /// Equal for equal keys.
     let digest: SecretDigest
 
-    private init(_ material: Material, id: String?, algorithm: TokenAlgorithm?, digest: SecretDigest) {
+    private init(_ material: Material, id: String?, algorithm: TokenAlgorithm?, _ bytes: [UInt8]) {
         self.material = material
         self.id = id
         self.algorithm = algorithm
-        self.digest = digest
+        if case .secret = material { publicKey = nil } else { publicKey = bytes }
+        digest = bytes.withUnsafeBytes { SecretDigest(of: $0) }
     }
 
     deinit {
@@ -48,8 +51,7 @@ package final class TokenKey: @unchecked Sendable {
         guard secret.count >= Self.leastSecretBytes else {
             throw TokenKeyFault("a secret has fewer than \(Self.leastSecretBytes) bytes")
         }
-        self.init(
-            .secret(secret), id: id, algorithm: algorithm, digest: secret.withUnsafeBytes { SecretDigest(of: $0) })
+        self.init(.secret(secret), id: id, algorithm: algorithm, secret)
     }
 
     /// - Parameter key: in DER, as certificates have it (RFC 5280 section 4.1.2.7).
@@ -65,7 +67,16 @@ package final class TokenKey: @unchecked Sendable {
             EVP_PKEY_free(parsed)
             throw error
         }
-        self.init(material, id: id, algorithm: algorithm, digest: key.withUnsafeBytes { SecretDigest(of: $0) })
+        // The same key can be written in several ways.
+        self.init(material, id: id, algorithm: algorithm, Self.bytes(of: parsed))
+    }
+
+    /// In DER.
+    static func bytes(of key: OpaquePointer) -> [UInt8] {
+        var bytes: UnsafeMutablePointer<UInt8>?
+        let count = i2d_PUBKEY(key, &bytes)
+        defer { CRYPTO_free(bytes, nil, 0) }
+        return Array(UnsafeBufferPointer(start: bytes, count: Int(max(count, 0))))
     }
 
     private static func material(_ key: OpaquePointer) throws(TokenKeyFault) -> Material {

@@ -2,11 +2,13 @@ import COpenSSL
 
 /// The keys of an issuer.
 package struct TokenKeys: Sendable {
-    private static let most = 64
+    static let most = 64
     /// So many are tried with a token.
     private static let mostTried = 8
 
     let all: [TokenKey]
+
+    init(_ keys: [TokenKey]) { all = keys }
 
     /// Reads a JWK set (RFC 7517 section 5), one JWK, or public keys in PEM. Keys of other kinds and for other purposes are
     /// left out; the first reason is told if none is left.
@@ -46,10 +48,7 @@ package struct TokenKeys: Sendable {
         var keys: [[UInt8]] = []
         while keys.count < most, let key = PEM_read_bio_PUBKEY(source, nil, nil, nil) {
             defer { EVP_PKEY_free(key) }
-            var bytes: UnsafeMutablePointer<UInt8>?
-            let count = i2d_PUBKEY(key, &bytes)
-            if count > 0 { keys.append(Array(UnsafeBufferPointer(start: bytes, count: Int(count)))) }
-            CRYPTO_free(bytes, nil, 0)
+            keys.append(TokenKey.bytes(of: key))
         }
         return keys
     }

@@ -1,0 +1,41 @@
+import Posix
+
+extension IssuerKeysChange: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        url = try reader.readText("URL", limit: IssuerKeys.Limit.urlBytes)
+        keys = try reader.readOptional("keys")
+        at = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(url)
+        writer.write(optional: keys)
+        writer.write(at)
+    }
+}
+
+extension IssuerKeys.Entry: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(try reader.read(), at: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(keys)
+        writer.write(at)
+    }
+}
+
+/// By URL, so that equal states give equal bytes.
+extension IssuerKeys: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init()
+        for one in try reader.readList(of: IssuerKeysChange.self, "issuers", limit: Limit.issuers) {
+            entries[one.url] = one.keys.map { Entry($0, at: one.at) }
+        }
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        let sorted = entries.sorted { $0.key < $1.key }
+        writer.write(list: sorted.map { IssuerKeysChange(url: $0.key, keys: $0.value.keys, at: $0.value.at) })
+    }
+}

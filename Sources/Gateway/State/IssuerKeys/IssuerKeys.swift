@@ -1,0 +1,79 @@
+import Posix
+
+/// Keys of issuers by the URL from which they are. Nodes that start, or that can not reach an issuer, verify tokens by them.
+package struct IssuerKeys: Hashable, Sendable {
+    package struct Entry: Hashable, Sendable {
+        package var keys: PublishedKeys
+        /// When the issuer had them last, as far as the cluster was told.
+        package var at: WallTime
+
+        package init(_ keys: PublishedKeys, at: WallTime) {
+            self.keys = keys
+            self.at = at
+        }
+    }
+
+    package enum Limit {
+        package static let issuers = GatewayConfiguration.Limit.authProviders
+        package static let urlBytes = 2048
+    }
+
+    /// For which keys count after the issuer had them.
+    package static let lifetime = Nanoseconds.seconds(86_400)
+    /// From one entry of the log to the next that says the same.
+    private static let confirmation = Nanoseconds.seconds(3600)
+
+    package internal(set) var entries: [String: Entry] = [:]
+
+    package init() {}
+
+    /// What the leader has to tell the cluster; nil for nothing.
+    /// - Parameter read: what it got from the issuers.
+    package func change(to read: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
+        for (url, entry) in entries where entry.at + Self.lifetime <= now {
+            return IssuerKeysChange(url: url, keys: nil, at: now)
+        }
+        for (url, entry) in read where entry.at + Self.lifetime > now {
+            if let known = entries[url] {
+                guard known.at < entry.at, known.keys != entry.keys || known.at + Self.confirmation <= entry.at else {
+                    continue
+                }
+            } else if entries.count == Limit.issuers {
+                continue
+            }
+            return IssuerKeysChange(url: url, keys: entry.keys, at: entry.at)
+        }
+        return nil
+    }
+}
+
+/// An issuer has these keys; or none that count any more.
+package struct IssuerKeysChange: Hashable, Sendable {
+    package var url: String
+    package var keys: PublishedKeys?
+    package var at: WallTime
+
+    package init(url: String, keys: PublishedKeys?, at: WallTime) {
+        self.url = url
+        self.keys = keys
+        self.at = at
+    }
+}
+
+extension ClusterState {
+    mutating func apply(_ change: IssuerKeysChange) -> Outcome {
+        let entry = change.keys.map { IssuerKeys.Entry($0, at: change.at) }
+        if issuerKeys.entries[change.url] == entry { return .unchanged }
+        if issuerKeys.entries[change.url] == nil, issuerKeys.entries.count == IssuerKeys.Limit.issuers {
+            return .refused(.tooMany(what: "issuers of tokens", limit: IssuerKeys.Limit.issuers))
+        }
+        issuerKeys.entries[change.url] = entry
+        return .applied
+    }
+}
+
+extension WallTime {
+    static func + (time: WallTime, span: Nanoseconds) -> WallTime {
+        WallTime(millisecondsSince1970: time.millisecondsSince1970 &+ Int64(span.count / 1_000_000))
+    }
+}

@@ -1,0 +1,91 @@
+import CLinux
+import Gateway
+import Glibc
+import Posix
+import Synchronization
+import TLS
+
+/// A service that issues tokens, and shows its keys on a port of its own.
+final class TestKeyServer: Sendable {
+    /// Several threads sign with it, which changes nothing in it.
+    private struct Key: @unchecked Sendable {
+        let id: String
+        let key: PrivateKey
+
+        var jwk: String {
+            let point = key.publicPoint
+            let (x, y) = (Base64.url.encode(Array(point[..<32])), Base64.url.encode(Array(point[32...])))
+            return "{\"kty\": \"EC\", \"crv\": \"P-256\", \"kid\": \"\(id)\", \"x\": \"\(x)\", \"y\": \"\(y)\"}"
+        }
+    }
+
+    private struct State {
+        var keys: [Key] = []
+        var made = 0
+        var requests: [Instant] = []
+    }
+
+    let address: SocketAddress
+    private let listener: Int32
+    private let state = Mutex(State())
+
+    init() throws {
+        let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 64)
+        address = Socket.localAddress(of: socket.raw)!
+        listener = socket.take()
+        _ = fcntl(listener, F_SETFL, 0)
+        try rotate()
+        _ = try Thread(name: "issuer") { [self] in
+            pthread_detach(pthread_self())
+            while true {
+                let connection = accept(listener, nil, nil)
+                guard connection >= 0 else { return }
+                answer(connection)
+                close(connection)
+            }
+        }
+    }
+
+    /// Whether anybody asks is said by when they did.
+    var requests: [Instant] { state.withLock { $0.requests } }
+
+    /// Signs with a new key from now on; the one before stays valid.
+    func rotate() throws {
+        try state.withLock { state in
+            state.made += 1
+            state.keys = try state.keys.suffix(1) + [Key(id: "key-\(state.made)", key: .make())]
+        }
+    }
+
+    /// A token of the newest key.
+    func token() throws -> String {
+        try state.withLock { state in try Self.token(state.keys.last!.id, state.keys.last!.key) }
+    }
+
+    /// One that names a key which the issuer does not have.
+    static func forgedToken() throws -> String {
+        try token("forged-\(UInt32.random(in: 0 ... .max))", PrivateKey.make())
+    }
+
+    private static func token(_ id: String, _ key: PrivateKey) throws -> String {
+        let end = WallTime.now().millisecondsSince1970 / 1000 + 1000
+        let parts = ["{\"alg\": \"ES256\", \"kid\": \"\(id)\"}", "{\"sub\": \"anna\", \"exp\": \(end)}"]
+        let signed = parts.map { Base64.url.encode(Array($0.utf8)) }.joined(separator: ".")
+        return "\(signed).\(Base64.url.encode(try key.signature(of: Array(signed.utf8))))"
+    }
+
+    /// Refuses connections from now on.
+    func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
+
+    private func answer(_ connection: Int32) {
+        var bytes = [UInt8](repeating: 0, count: 16_384)
+        guard recv(connection, &bytes, bytes.count, 0) > 0 else { return }
+        let keys = state.withLock { state in
+            state.requests.append(.now())
+            return state.keys.map(\.jwk).joined(separator: ", ")
+        }
+        let body = "{\"keys\": [\(keys)]}"
+        var text = "HTTP/1.1 200 OK\r\nContent-Length: \(body.utf8.count)\r\nConnection: close\r\n\r\n\(body)"
+        _ = text.withUTF8 { send(connection, $0.baseAddress!, $0.count, Int32(MSG_NOSIGNAL)) }
+    }
+}

@@ -1,0 +1,132 @@
+import FoundationEssentials
+import Gateway
+import Glibc
+import Posix
+import Synchronization
+import Testing
+
+/// Asks with tokens again and again: good ones have to be accepted, forged ones not.
+private final class TokenProbe: Sendable {
+    private let state = Mutex((good: 0, forged: 0, wrong: [String](), isStopping: false))
+    private let thread = Mutex<Posix.Thread?>(nil)
+
+    init(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
+        let thread = try Posix.Thread(name: "tokens") { [self] in
+            while !state.withLock({ $0.isStopping }) { try? ask(address, issuer) }
+        }
+        self.thread.withLock { $0 = thread }
+    }
+
+    private func ask(_ address: SocketAddress, _ issuer: TestKeyServer) throws {
+        var client = try BlockingClient(address)
+        var count = 0
+        while !state.withLock({ $0.isStopping }) {
+            count += 1
+            let isForged = count % 16 == 0
+            let token = try isForged ? TestKeyServer.forgedToken() : issuer.token()
+            let response = try client.request("GET", "/secured", fields: ["Authorization": "Bearer \(token)"])
+            state.withLock { state in
+                if isForged { state.forged += 1 } else { state.good += 1 }
+                if response.status != (isForged ? 401 : 200) {
+                    state.wrong.append("\(address): \(isForged ? "forged" : "good") token, \(response.status)")
+                }
+            }
+        }
+    }
+
+    var good: Int { state.withLock { $0.good } }
+
+    func stop() -> (good: Int, forged: Int, wrong: [String]) {
+        state.withLock { $0.isStopping = true }
+        thread.withLock { $0 }?.join()
+        return state.withLock { ($0.good, $0.forged, $0.wrong) }
+    }
+}
+
+extension ClusterTests {
+    /// The cluster has one set of keys of each issuer.
+    @Suite struct TokenTests {
+        private func cluster(_ issuer: TestKeyServer) throws -> TestCluster {
+            let cluster = try TestCluster()
+            let file = cluster.gatewayFile().replacing(
+                "routes: [",
+                with: """
+                    authProviders: [{ name: "accounts", type: "jwt", keys: "http://\(issuer.address)/keys" }],
+                    routes: [{ path: "/secured", upstream: "round-robin", auth: ["accounts"] },
+                    """)
+            let path = "\(cluster.directory)/secured.json5"
+            try file.write(toFile: path, atomically: false, encoding: .utf8)
+            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
+            try #require(status == 0, "\(output)")
+            for node in cluster.nodes {
+                // Before that, the former configuration lets everybody in.
+                try #require(answers(node.proxy, try TestKeyServer.forgedToken(), 401), "\(cluster.logs())")
+                try #require(answers(node.proxy, try issuer.token(), 200), "\(cluster.logs())")
+            }
+            return cluster
+        }
+
+        private func answers(_ address: SocketAddress, _ token: String, _ status: Int) -> Bool {
+            eventually {
+                var client = try? BlockingClient(address)
+                let fields = ["Authorization": "Bearer \(token)"]
+                return (try? client?.request("GET", "/secured", fields: fields))?.status == status ? true : nil
+            } ?? false
+        }
+
+        /// Whether the cluster has agreed on keys.
+        private func hasKeys(_ cluster: TestCluster) -> Bool {
+            eventually {
+                let path = "\(cluster.directory)/keys-\(UInt32.random(in: 0 ... .max)).backup"
+                guard let saved = try? cluster.run(["snapshot", "save", path]), saved.status == 0,
+                    let file = try? Data(contentsOf: URL(filePath: path)),
+                    let archive = try? SnapshotArchive(decoding: Array(file)),
+                    let state = try? ReplicatedState(decoding: archive.state)
+                else { return nil }
+                return state.cluster.issuerKeys.entries.isEmpty ? nil : true
+            } ?? false
+        }
+
+        @Test func keysAreReplacedUnderLoad() throws {
+            let issuer = try TestKeyServer()
+            let cluster = try cluster(issuer)
+            let begin = Instant.now()
+            let former = issuer.requests.count
+            let probes = try ([cluster.virtualAddress] + cluster.nodes.map(\.proxy)).map { try TokenProbe($0, issuer) }
+            for _ in 0..<4 {
+                let asked = issuer.requests.count
+                let good = probes.map(\.good)
+                try issuer.rotate()
+                let isServed = eventually {
+                    issuer.requests.count > asked && zip(probes, good).allSatisfy { $0.good > $1 + 20 } ? true : nil
+                }
+                #expect(isServed == true, "\(cluster.logs())")
+            }
+            let counts = probes.map { $0.stop() }
+            let seconds = (Instant.now() - begin).seconds
+            let asked = issuer.requests.count - former
+            print("tokens: \(counts), the issuer was asked \(asked) times in \(seconds) s")
+            #expect(counts.allSatisfy { $0.wrong.isEmpty && $0.forged > 0 }, "\(counts)\n\(cluster.logs())")
+            #expect(Double(asked) <= seconds + 2)
+        }
+
+        @Test func aNodeStartsWithoutTheIssuer() throws {
+            let issuer = try TestKeyServer()
+            let cluster = try cluster(issuer)
+            try #require(hasKeys(cluster), "\(cluster.logs())")
+            try cluster.waitUntilLevel()
+            let token = try issuer.token()
+            issuer.stop()
+            let asked = issuer.requests.count
+            let node = try cluster.leader() % 3 + 1
+            cluster.kill(node)
+            try cluster.start(node)
+            #expect(answers(cluster.nodes[node - 1].proxy, token, 200), "\(cluster.logs())")
+            // All of them have to find the keys in the log.
+            for node in 1...3 { cluster.kill(node) }
+            for node in 1...3 { try cluster.start(node) }
+            for node in cluster.nodes { #expect(answers(node.proxy, token, 200), "\(cluster.logs())") }
+            #expect(issuer.requests.count == asked)
+        }
+    }
+}

@@ -1,0 +1,108 @@
+import Gateway
+import Posix
+import TLS
+import Testing
+
+/// Keys of issuers as the cluster has them.
+@Suite struct IssuerKeysTests {
+    private static let hour: Int64 = 3_600_000
+    private static let now = WallTime(millisecondsSince1970: 1000 * hour)
+
+    private static func after(_ hours: Double) -> WallTime {
+        WallTime(millisecondsSince1970: now.millisecondsSince1970 + Int64(hours * Double(hour)))
+    }
+
+    private static func keys(_ id: String, _ key: [UInt8] = [1, 2, 3]) -> PublishedKeys {
+        PublishedKeys([PublishedKeys.Key(id: id, algorithm: "ES256", publicKey: key)])
+    }
+
+    private static func state(_ entries: [String: (PublishedKeys, WallTime)]) -> ClusterState {
+        var state = ClusterState()
+        _ = state.apply(.raiseLevel(.second, author: "anna", at: now))
+        for (url, entry) in entries {
+            let change = IssuerKeysChange(url: url, keys: entry.0, at: entry.1)
+            #expect(state.apply(.changeIssuerKeys(change)) == .applied)
+        }
+        return state
+    }
+
+    @Test func theLeaderTellsWhatIsNews() {
+        let state = Self.state(["a": (Self.keys("1"), Self.now)]).issuerKeys
+        func change(_ url: String, _ keys: PublishedKeys, read hours: Double) -> IssuerKeysChange? {
+            state.change(to: [url: IssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
+        }
+        #expect(change("a", Self.keys("1"), read: 0.5) == nil)
+        #expect(change("a", Self.keys("1"), read: 1)?.at == Self.after(1), "the others have to know that they count")
+        #expect(change("a", Self.keys("2"), read: 0.1)?.keys == Self.keys("2"))
+        #expect(change("a", Self.keys("2"), read: -0.1) == nil, "a former leader knows less")
+        #expect(change("b", Self.keys("1"), read: 0)?.url == "b")
+        let late = state.change(to: ["a": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.after(24))
+        #expect(late == IssuerKeysChange(url: "a", keys: nil, at: Self.after(24)), "they count for a day")
+    }
+
+    @Test func onlySoManyAreKept() {
+        var entries: [String: (PublishedKeys, WallTime)] = [:]
+        for index in 0..<IssuerKeys.Limit.issuers { entries["\(index)"] = (Self.keys("1"), Self.now) }
+        var state = Self.state(entries)
+        let more = IssuerKeysChange(url: "more", keys: Self.keys("1"), at: Self.now)
+        guard case .refused = state.apply(.changeIssuerKeys(more)) else {
+            Issue.record("there is no room")
+            return
+        }
+        #expect(
+            state.issuerKeys.change(to: ["more": IssuerKeys.Entry(Self.keys("1"), at: Self.now)], at: Self.now) == nil)
+        #expect(state.apply(.changeIssuerKeys(IssuerKeysChange(url: "0", keys: nil, at: Self.now))) == .applied)
+        #expect(state.apply(.changeIssuerKeys(more)) == .applied)
+    }
+
+    @Test func commandsSnapshotsAndNotesAreReadAsTheyWereWritten() throws {
+        let state = Self.state(["a": (Self.keys("1"), Self.now), "b": (Self.keys("2"), Self.now)])
+        #expect(try ClusterState(decoding: state.encoded()) == state)
+        let command = Command.changeIssuerKeys(IssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
+        #expect(command.neededLevel == .second)
+        #expect(try Command(decoding: command.encoded()) == command)
+        let notes: [KeyNote] = [
+            .want(url: "a"), .answer(url: "a", IssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
+            .answer(url: "a", nil, .failed),
+        ]
+        for note in notes {
+            let bytes = note.encoded()
+            #expect(KeyNote.isOne(bytes) && !LimitNote.isOne(bytes) && !EncryptionKeyNote.isOne(bytes))
+            #expect(try KeyNote(decoding: bytes) == note)
+            for count in 0..<bytes.count {
+                #expect(throws: DecodingFault.self) { try KeyNote(decoding: Array(bytes[..<count])) }
+            }
+        }
+    }
+
+    /// What a node tells verifies the same tokens.
+    @Test func publicKeysGoOnAndSecretsDoNot() throws {
+        let key = try PrivateKey.make()
+        let (x, y) = (
+            Base64.url.encode(Array(key.publicPoint[..<32])), Base64.url.encode(Array(key.publicPoint[32...]))
+        )
+        let jwk =
+            "{\"kty\": \"EC\", \"crv\": \"P-256\", \"kid\": \"k\", \"alg\": \"ES256\", \"x\": \"\(x)\", \"y\": \"\(y)\"}"
+        let read = try TokenKeys(reading: Array("{\"keys\": [\(jwk)]}".utf8))
+        let told = try TokenKeys(try #require(PublishedKeys(read)))
+        #expect(PublishedKeys(told) == PublishedKeys(read))
+        let text = Array("signed".utf8)
+        let signature = try key.signature(of: text)
+        #expect(told.verify(signature, of: text, by: .es256, keyID: "k"))
+        #expect(!told.verify(signature, of: text, by: .es256, keyID: "other"))
+        #expect(PublishedKeys(try TokenKeys(reading: Array(TestIssuer().keys.utf8))) == nil)
+    }
+
+    @Test func keysCountForADay() throws {
+        let terms = TokenTerms(keys: .url("http://id.test/"), algorithms: [.hs256])
+        let issuer = TokenIssuer(name: "accounts", terms)
+        let token = try #require(SignedToken(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
+        let now = WallTime.now()
+        issuer.take(try TokenKeys(reading: Array(TestIssuer().keys.utf8)), readAt: now)
+        func isValid(_ hours: Int64) -> Bool {
+            let time = WallTime(millisecondsSince1970: now.millisecondsSince1970 + hours * Self.hour)
+            if case .valid = issuer.verdict(on: token, at: time) { return true } else { return false }
+        }
+        #expect(isValid(23) && !isValid(24))
+    }
+}

@@ -1,16 +1,22 @@
 import Posix
 
 /// For how long an answer may be used for others than the one who asked for it. In seconds.
-struct AnswerLifetime: Equatable {
+package struct AnswerLifetime: Equatable {
     /// Its age when it came.
-    var initialAge: Int64 = 0
+    var initialAge: Int64
     /// Up to this age it is fresh.
-    var fresh: Int64 = 0
+    var fresh: Int64
     /// For which it may be used after that, while the backend is asked, and when that fails.
     var whileRevalidating: Int64 = 0
     var ifError: Int64 = 0
     /// Those may have it, too, who say who they are.
-    var isShared = false
+    var isShared: Bool
+
+    package init(initialAge: Int64 = 0, fresh: Int64 = 0, isShared: Bool = false) {
+        self.initialAge = initialAge
+        self.fresh = fresh
+        self.isShared = isShared
+    }
 
     /// Decides whether an answer may be kept, RFC 9111 sections 3 and 4.2. Nil: it may not, or is stale already.
     ///

@@ -15,6 +15,10 @@ final class StoredResource: @unchecked Sendable {
     /// Its answers can not be kept, so that until then nobody waits for them. The same for those who say who they are.
     fileprivate var passedUntil = Instant.zero
     fileprivate var passedUntilForPersons = Instant.zero
+    /// Answers of it were kept, so that it is worth asking another node for them.
+    fileprivate var wasKept = false
+    /// Until then no other node is asked: it has just brought an answer that some have no use for, or none.
+    fileprivate var fetchedHereUntil = Instant.zero
     fileprivate var latestUse = Instant.zero
     /// Among those of its shelf.
     fileprivate var place = 0
@@ -33,11 +37,12 @@ final class StoredResource: @unchecked Sendable {
     fileprivate func put(_ answer: StoredAnswer) {
         answers.removeAll { answer.takesThePlace(of: $0) }
         answers.insert(answer, at: 0)
+        wasKept = true
         if answers.count > Self.mostAnswers { answers.removeLast() }
     }
 
-    fileprivate func removeAnswers(with tag: String) {
-        answers.removeAll { $0.hasTag(tag) }
+    fileprivate func removeAnswers(where isPurged: (StoredAnswer) -> Bool) {
+        answers.removeAll(where: isPurged)
         // Nobody knows yet what they bring.
         for filling in fillings { filling.isVoid = true }
     }
@@ -61,26 +66,32 @@ struct AnswerShelf: @unchecked Sendable {
         let known = answer(in: resource, to: question, head, source, fields)
         if let known, known.rest(at: now) > 0 { return .answer(known) }
         guard question.mayFill else { return .pass }
+        let stale = question.isNodes ? nil : known
         let passedUntil = question.isPersonal ? resource.passedUntilForPersons : resource.passedUntil
         if now < passedUntil {
-            guard let known, known.rest(at: now) + known.lifetime.ifError > 0 else { return .pass }
-            return .answer(known)
+            guard let stale, stale.rest(at: now) + stale.lifetime.ifError > 0 else { return .pass }
+            return .answer(stale)
         }
         // Who says who they are wait only for what all may have.
         if !question.isPersonal || known != nil,
             let filling = filling(in: resource, for: question, head, source, fields)
         {
-            if let known, known.rest(at: now) + known.lifetime.whileRevalidating > 0 {
-                return .answer(known)
-            }
+            if let stale, stale.rest(at: now) + stale.lifetime.whileRevalidating > 0 { return .answer(stale) }
             guard let waiter = question.waiter else { return .busy }
             filling.waiters.append(waiter)
             return .wait
         }
+        let node = node(for: question, of: resource, at: now)
         let request = UnsafeRawBufferPointer(rebasing: source[..<head.byteCount])
-        let filling = Filling(question, of: resource, request: request)
+        let filling = Filling(question, of: resource, request: request, isElsewhere: node != nil)
         resource.fillings.append(filling)
-        return .fetch(filling, known)
+        return node.map { .ask(filling, known, node: $0) } ?? .fetch(filling, known)
+    }
+
+    /// The other node that is to bring the answer; nil: this one asks the backend.
+    private func node(for question: CacheQuestion, of resource: StoredResource, at now: Instant) -> Int? {
+        guard resource.wasKept, resource.fetchedHereUntil <= now, !question.isPersonal else { return nil }
+        return question.owners.owner(of: question.key, listener: question.listener, at: now)
     }
 
     /// Nil if there is none, and none is to be made, or the place is that of another one.
@@ -117,7 +128,9 @@ struct AnswerShelf: @unchecked Sendable {
         in resource: StoredResource, for question: CacheQuestion, _ head: RequestHead,
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> Filling? {
-        for filling in resource.fillings where !filling.isPersonal {
+        for filling in resource.fillings where !filling.isPersonal && !filling.isVoid {
+            // Two nodes that see the cluster differently would wait for each other.
+            if question.isNodes, filling.isElsewhere { continue }
             if filling.mayServe(question, head, source, fields) { return filling }
         }
         return nil
@@ -126,12 +139,15 @@ struct AnswerShelf: @unchecked Sendable {
     // Filling.
 
     /// Ends a request for an answer, which is kept if there is one.
-    /// - Parameter pause: for which others are not to wait for such an answer.
+    /// - Parameters:
+    ///   - pause: for which others are not to wait for such an answer.
+    ///   - solitude: for which no other node is to be asked for it.
     /// - Returns: those who have waited.
     mutating func end(
-        _ filling: Filling, with answer: StoredAnswer?, pause: Nanoseconds, at now: Instant
+        _ filling: Filling, with answer: StoredAnswer?, pause: Nanoseconds, solitude: Nanoseconds, at now: Instant
     ) -> [PausedRequest] {
         let resource = filling.resource
+        resource.fetchedHereUntil = max(resource.fetchedHereUntil, now + solitude)
         resource.fillings.removeAll { $0 === filling }
         if resources[resource.hash] === resource {
             if let answer, !filling.isVoid {
@@ -174,10 +190,14 @@ struct AnswerShelf: @unchecked Sendable {
             switch purge {
             case .all: remove(resource)
             case .path(let path, let host):
-                if resource.isBelow(path), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true {
+                guard resource.isBelow(path), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true else { break }
+                // What was kept is known to be worth keeping, until the next purge.
+                if resource.answers.isEmpty, resource.fillings.isEmpty {
                     remove(resource)
+                } else {
+                    change(resource) { $0.removeAnswers { _ in true } }
                 }
-            case .tag(let tag): change(resource) { $0.removeAnswers(with: tag) }
+            case .tag(let tag): change(resource) { $0.removeAnswers { $0.hasTag(tag) } }
             }
         }
     }

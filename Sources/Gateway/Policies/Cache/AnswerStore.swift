@@ -11,13 +11,19 @@ package final class AnswerStore: @unchecked Sendable {
     private let held = Atomic<Int>(0)
     /// Of answers that are on their way.
     private let drafted = Atomic<Int>(0)
-    private let seed = UInt64.random(in: 0 ... .max)
+    private let seed: UInt64
     private let cursor = Atomic<UInt64>(0)
+    /// Of the cluster: those that this node knows, and those that it has carried out.
+    private let knownPurges = Atomic<UInt64>(0)
+    private let donePurges = Atomic<UInt64>(0)
     let limit: Int
 
-    /// - Parameter limit: of memory in bytes.
-    package init(limit: Int = AnswerStore.standardBytes) {
+    /// - Parameters:
+    ///   - limit: of memory in bytes.
+    ///   - seed: for the hashes of keys.
+    package init(limit: Int = AnswerStore.standardBytes, seed: UInt64 = .random(in: 0 ... .max)) {
         self.limit = limit
+        self.seed = seed
         shelves = .allocate(capacity: Self.shelfCount)
         for index in 0..<Self.shelfCount { (shelves + index).initialize(to: Mutex(AnswerShelf())) }
     }
@@ -36,7 +42,7 @@ package final class AnswerStore: @unchecked Sendable {
     }
 
     /// Of a key. Outsiders can not know which keys share one.
-    func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.hash(key, key: seed) }
+    package func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.hash(key, key: seed) }
 
     private func onShelf<Result: Sendable>(of hash: UInt64, _ body: (inout AnswerShelf) -> Result)
         -> Result
@@ -49,7 +55,7 @@ package final class AnswerStore: @unchecked Sendable {
         }
     }
 
-    func ask(
+    package func ask(
         _ question: CacheQuestion, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable, at now: Instant
     ) -> CacheReply {
@@ -59,14 +65,14 @@ package final class AnswerStore: @unchecked Sendable {
     }
 
     /// See `AnswerShelf.end`.
-    func end(
+    package func end(
         _ filling: Filling, with answer: StoredAnswer? = nil, pause: Nanoseconds = .zero,
-        at now: Instant
+        solitude: Nanoseconds = .zero, at now: Instant
     ) -> [PausedRequest] {
         drafted.subtract(filling.countedBytes, ordering: .relaxed)
         filling.countedBytes = 0
         let waiters = onShelf(of: filling.resource.hash) {
-            $0.end(filling, with: answer, pause: pause, at: now)
+            $0.end(filling, with: answer, pause: pause, solitude: solitude, at: now)
         }
         if isFull { makeRoom() }
         return waiters
@@ -81,13 +87,32 @@ package final class AnswerStore: @unchecked Sendable {
     }
 
     /// The resource has changed.
-    func forget(_ key: UnsafeRawBufferPointer) {
+    package func forget(_ key: UnsafeRawBufferPointer) {
         let hash = hash(key)
         onShelf(of: hash) { $0.forget(hash, key) }
     }
 
     package func purge(_ purge: CachePurge) {
         for shelf in 0..<Self.shelfCount { onShelf(of: UInt64(shelf)) { $0.purge(purge) } }
+    }
+
+    /// Carries out what the cluster has purged.
+    /// - Parameter count: of all purges of the cluster, these included.
+    package func carryOut(_ purges: [CachePurge], count: UInt64) {
+        // Whoever asks another node from now on has to get what is newer.
+        knownPurges.store(count, ordering: .sequentiallyConsistent)
+        for one in purges { purge(one) }
+        donePurges.store(count, ordering: .sequentiallyConsistent)
+    }
+
+    /// What another node has to bring for a request.
+    func task(in scope: UInt64) -> OwnersTask {
+        OwnersTask(scope: scope, purges: knownPurges.load(ordering: .sequentiallyConsistent))
+    }
+
+    /// Whether this node can bring that to another one: it has not carried out fewer purges.
+    func suits(_ task: OwnersTask, in scope: UInt64) -> Bool {
+        task.scope == scope && task.purges <= donePurges.load(ordering: .sequentiallyConsistent)
     }
 
     private func makeRoom() {

@@ -14,7 +14,7 @@ struct CacheRules {
     /// For which answers are fresh that do not say, in seconds.
     let standardLifetime: Int64
     /// Fields of requests that the key has.
-    let headers: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    private let headers: UnsafeBufferPointer<UnsafeRawBufferPointer>
     private let hasQuery: Bool
     private let ignoresCookies: Bool
 
@@ -34,6 +34,12 @@ struct CacheRules {
     /// Keeps apart what different routes and upstreams answer for the same address.
     func scope(of target: Int32) -> UInt64 {
         targets.first { $0.place == target }.map { mix($0.hash ^ route) } ?? route
+    }
+
+    /// By which answers are kept.
+    var terms: KeepingTerms {
+        KeepingTerms(
+            objectBytes: objectBytes, standardLifetime: standardLifetime, headers: headers.map { Array($0) })
     }
 
     /// What all requests for one resource have in common.

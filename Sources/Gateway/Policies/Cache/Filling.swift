@@ -1,14 +1,19 @@
 import Posix
 
 /// A request whose answer is to be kept. Others that want the same can wait for it.
-final class Filling: @unchecked Sendable {
+package final class Filling: @unchecked Sendable {
+    /// No longer head is kept.
+    private static let longestHead = 16 << 10
+
     let resource: StoredResource
     let scope: UInt64
     let coding: ContentCoding?
     /// The request said who asks: nobody waits for what may be meant for one client alone.
     let isPersonal: Bool
-    /// The head of the request as it came.
-    let request: [UInt8]
+    /// Another node is to bring the answer.
+    let isElsewhere: Bool
+    /// The head of the request as it came, or as another node gets it.
+    var request: [UInt8]
     /// What it says in the fields by which earlier answers were chosen.
     private let selecting: [SelectingField]
     /// Changed under the store's lock.
@@ -16,14 +21,17 @@ final class Filling: @unchecked Sendable {
     /// What it brings was purged meanwhile.
     var isVoid = false
     /// Of the worker that has the request, as is what the store has counted of its memory.
-    var draft: AnswerDraft?
+    private(set) var draft: AnswerDraft?
     var countedBytes = 0
 
-    init(_ question: CacheQuestion, of resource: StoredResource, request: UnsafeRawBufferPointer) {
+    init(
+        _ question: CacheQuestion, of resource: StoredResource, request: UnsafeRawBufferPointer, isElsewhere: Bool
+    ) {
         self.resource = resource
         scope = question.scope
         coding = question.coding
         isPersonal = question.isPersonal
+        self.isElsewhere = isElsewhere
         self.request = Array(request)
         let names = Set(resource.answers.flatMap { $0.selecting.map(\.name) })
         selecting = names.map { SelectingField($0, inHead: request) }
@@ -41,10 +49,55 @@ final class Filling: @unchecked Sendable {
         return true
     }
 
-    /// What the request says in these fields.
-    func selecting(by names: [[UInt8]]) -> [SelectingField] {
-        request.withUnsafeBytes { head in names.map { SelectingField($0, inHead: head) } }
+    // What comes.
+
+    /// Takes the head of the answer. False if that may not be kept.
+    /// - Parameters:
+    ///   - seconds: since 1970.
+    ///   - oldest: the age from which on it is no news.
+    ///   - keepsLength: the content is kept as it comes.
+    func take(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, by terms: KeepingTerms,
+        _ compression: CompressionEffect = .none, at seconds: Int64, oldest: Int64 = .max, keepsLength: Bool = true
+    ) -> Bool {
+        let length = Int(clamping: head.contentLength ?? 0)
+        let lifetime = AnswerLifetime.of(
+            head, source, fields, isPersonal: isPersonal, standard: terms.standardLifetime, now: seconds)
+        guard let lifetime, lifetime.initialAge <= oldest, length <= terms.objectBytes,
+            head.byteCount <= Self.longestHead
+        else { return false }
+        let names = StoredHead.selectingNames(terms.headers, head, source, fields)
+        draft = AnswerDraft(
+            head: StoredHead.copy(head, source, fields), status: head.traits.status,
+            body: BodyDraft(expecting: keepsLength ? length : 0), lifetime: lifetime,
+            selecting: request.withUnsafeBytes { head in names.map { SelectingField($0, inHead: head) } },
+            compression: compression)
+        return true
     }
+
+    /// Takes a part of the content. False if there is no room for it.
+    func take(_ data: UnsafeRawBufferPointer, limit: Int, in store: AnswerStore) -> Bool {
+        draft?.body.append(data, limit: limit) == true && store.hasRoom(for: self)
+    }
+
+    /// What is kept, when all of it has come.
+    func finish(at now: Instant) -> StoredAnswer? {
+        guard var draft else { return nil }
+        self.draft = nil
+        return StoredAnswer(
+            head: draft.head, status: draft.status, body: draft.body.finish(), lifetime: draft.lifetime, at: now,
+            scope: scope, coding: coding, selecting: draft.selecting, compression: draft.compression,
+            isElsewhere: isElsewhere)
+    }
+}
+
+/// What a route keeps.
+struct KeepingTerms {
+    var objectBytes: Int
+    /// For which answers are fresh that do not say, in seconds.
+    var standardLifetime: Int64
+    /// Fields of requests that the key has, in lower case.
+    var headers: [[UInt8]]
 }
 
 /// An answer on its way into the cache.
@@ -58,7 +111,7 @@ struct AnswerDraft {
 }
 
 /// What a worker wants to know.
-struct CacheQuestion {
+package struct CacheQuestion {
     /// Of the resource, and its hash.
     var key: UnsafeRawBufferPointer
     var hash: UInt64
@@ -70,14 +123,36 @@ struct CacheQuestion {
     var isPersonal: Bool
     /// The answer of a backend to this request could be kept.
     var mayFill: Bool
+    /// Another node asks. It has what is stale itself.
+    package var isNodes = false
+    /// Who else could bring the answer, and the listener that has got the request.
+    var owners = CacheOwners.none
+    var listener: UInt64 = 0
     /// Who waits if another request brings the answer; nil: nobody.
-    var waiter: PausedRequest?
+    package var waiter: PausedRequest?
+
+    package init(
+        key: UnsafeRawBufferPointer, hash: UInt64, path: UnsafeRawBufferPointer = .empty,
+        host: UnsafeRawBufferPointer = .empty, scope: UInt64 = 0, coding: ContentCoding? = nil,
+        isPersonal: Bool = false, mayFill: Bool = true
+    ) {
+        self.key = key
+        self.hash = hash
+        self.path = path
+        self.host = host
+        self.scope = scope
+        self.coding = coding
+        self.isPersonal = isPersonal
+        self.mayFill = mayFill
+    }
 }
 
-enum CacheReply: Sendable {
+package enum CacheReply: Sendable {
     case answer(StoredAnswer)
     /// The backend is to be asked, about a stale answer if there is one.
     case fetch(Filling, StoredAnswer?)
+    /// The same, but another node should do it: its place in `CacheOwners`.
+    case ask(Filling, StoredAnswer?, node: Int)
     /// Another request brings the answer. It may be waited for.
     case busy
     case wait

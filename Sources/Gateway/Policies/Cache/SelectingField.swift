@@ -1,5 +1,5 @@
 /// What a request said in a field by which its answer was chosen, RFC 9111 section 4.1.
-struct SelectingField: Hashable, Sendable {
+package struct SelectingField: Hashable, Sendable {
     private enum Content: Hashable {
         case absent
         /// The values of all fields of the name.

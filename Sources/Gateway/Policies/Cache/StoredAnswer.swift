@@ -2,11 +2,11 @@ import Glibc
 import Posix
 
 /// The content of an answer that is kept. Several answers can have the same.
-final class StoredBody: @unchecked Sendable {
-    let bytes: UnsafeRawBufferPointer
+package final class StoredBody: @unchecked Sendable {
+    package let bytes: UnsafeRawBufferPointer
 
     /// Takes memory of `malloc`.
-    init(_ base: UnsafeMutableRawPointer?, count: Int) {
+    package init(_ base: UnsafeMutableRawPointer?, count: Int) {
         bytes = UnsafeRawBufferPointer(start: base, count: count)
     }
 
@@ -52,11 +52,11 @@ struct BodyDraft {
 }
 
 /// An answer that is kept for others. It never changes, and lives for as long as somebody sends it.
-final class StoredAnswer: @unchecked Sendable {
+package final class StoredAnswer: @unchecked Sendable {
     /// Status and reason, and then the fields as the backend sent them, but for those of its connection.
     let head: UnsafeRawBufferPointer
     let status: UInt16
-    let body: StoredBody
+    package let body: StoredBody
     let lifetime: AnswerLifetime
     private let arrivedAt: Instant
     /// For whom it was chosen.
@@ -65,11 +65,13 @@ final class StoredAnswer: @unchecked Sendable {
     let selecting: [SelectingField]
     /// What was made of the content before it was kept.
     let compression: CompressionEffect
+    /// Another node has brought it.
+    let isElsewhere: Bool
 
-    init(
-        head: [UInt8], status: UInt16, body: StoredBody, lifetime: AnswerLifetime, at now: Instant,
-        scope: UInt64,
-        coding: ContentCoding?, selecting: [SelectingField], compression: CompressionEffect
+    package init(
+        head: [UInt8], status: UInt16, body: StoredBody, lifetime: AnswerLifetime, at now: Instant, scope: UInt64 = 0,
+        coding: ContentCoding? = nil, selecting: [SelectingField] = [], compression: CompressionEffect = .none,
+        isElsewhere: Bool = false
     ) {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: head.count, alignment: 1)
         copy.copyBytes(from: head)
@@ -82,6 +84,7 @@ final class StoredAnswer: @unchecked Sendable {
         self.coding = coding
         self.selecting = selecting
         self.compression = compression
+        self.isElsewhere = isElsewhere
     }
 
     deinit { head.deallocate() }

@@ -22,7 +22,8 @@ extension Worker where E: ~Copyable {
         if client.pointee.isSecure, !engine.subject(request.pointee.client).isEmpty {
             isPersonal = true
         }
-        var mayFill = method == .get
+        // What Connection names does not reach the backend, but a field by which the answer is chosen could be among it.
+        var mayFill = method == .get && !head.connectionNamesFields
         for index in 0..<head.fieldCount {
             if rules.isPersonal(fields[index], of: bytes) { isPersonal = true }
             if Self.wantsPart(fields[index], of: bytes) { mayFill = false }
@@ -36,7 +37,20 @@ extension Worker where E: ~Copyable {
             host: facts.host,
             scope: rules.scope(of: request.pointee.target), coding: request.pointee.coding,
             isPersonal: isPersonal, mayFill: mayFill)
+        if isDesk {
+            guard suitsNode(head, bytes, in: question.scope) else { return }
+            question.isNodes = true
+        } else if isPatient, let table = request.pointee.table {
+            question.owners = table.pointee.owners
+            question.listener = client.pointee.listenerName
+        }
         var reply = options.cache.ask(question, head, bytes, fields, at: now)
+        if case .ask(let filling, let stale, let node) = reply,
+            ask(question.owners.nodes[node], for: filling, insteadOf: stale, rules, head, request, bytes)
+        {
+            // It waits like all others, or gets the stale answer.
+            reply = options.cache.ask(question, head, bytes, fields, at: now)
+        }
         if case .busy = reply, isPatient {
             question.waiter = beginPause(request)
             reply = options.cache.ask(question, head, bytes, fields, at: now)
@@ -57,7 +71,7 @@ extension Worker where E: ~Copyable {
                 to: CacheCourse(answer: .passRetained(answer), part: answer.part(for: head, bytes, fields)))
             request.pointee.cacheUse = .hit
             counters.pointee.cacheHits.increase()
-        case .fetch(let filling, let stale):
+        case .fetch(let filling, let stale), .ask(let filling, let stale, _):
             course.initialize(to: CacheCourse(filling: .passRetained(filling)))
             if let stale {
                 course.pointee.answer = .passRetained(stale)

@@ -113,6 +113,7 @@ extension Worker where E: ~Copyable {
         let rest = answer.rest(at: now)
         output.write(rest < 0 ? "; ttl=-" : "; ttl=")
         output.write(decimal: rest.magnitude)
+        if answer.isElsewhere { output.write("; detail=other-node") }
         output.write("\r\n\r\n")
         guard let count = output.count else { return nil }
         let source = UnsafeRawBufferPointer(rebasing: place[..<count])
@@ -210,7 +211,7 @@ extension Worker where E: ~Copyable {
         }
         let lifetime = AnswerLifetime.of(
             all, merged, fields, isPersonal: filling.isPersonal, standard: rules.standardLifetime,
-            now: WallTime.now().millisecondsSince1970 / 1000)
+            now: seconds)
         let refreshed = StoredAnswer(
             head: StoredHead.copy(all, merged, fields), status: answer.status, body: answer.body,
             lifetime: lifetime ?? AnswerLifetime(), at: now, scope: answer.scope, coding: answer.coding,
@@ -239,31 +240,6 @@ extension Worker where E: ~Copyable {
             return false
         }
         return answer.rest(at: now) + answer.lifetime.ifError > 0
-    }
-}
-
-extension StoredHead {
-    /// Whether the head of a 304 has a field that takes the place of this line.
-    static func isReplaced(
-        _ line: ByteSlice, of stored: UnsafeRawBufferPointer, _ head: ResponseHead,
-        _ source: UnsafeRawBufferPointer,
-        _ fields: borrowing FieldTable
-    ) -> Bool {
-        guard let colon = stored[line.range].firstIndex(of: .colon) else { return false }
-        let name = UnsafeRawBufferPointer(rebasing: stored[line.start..<colon])
-        return head.fieldNamed(name, in: source, fields)
-    }
-}
-
-extension ResponseHead {
-    fileprivate func fieldNamed(
-        _ name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer,
-        _ fields: borrowing FieldTable
-    ) -> Bool {
-        for index in 0..<fieldCount where fields[index].name.count == name.count {
-            if source.equals(fields[index].name, name) { return true }
-        }
-        return false
     }
 }
 

@@ -118,6 +118,18 @@ import Testing
         }
     }
 
+    /// It is for the gateway alone, and the backend chooses without it.
+    @Test func aFieldThatDoesNotGoOnChoosesNoPage() throws {
+        let backend = try TestBackend(answering: { request in
+            let page = request["X-Tenant"] ?? "-"
+            return "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nVary: X-Tenant\r\nContent-Length: 1\r\n\r\n\(page)"
+        })
+        let gateway = try Self.gateway(backend)
+        let client = try gateway.connect()
+        #expect(try client.get(fields: "Connection: X-Tenant\r\nX-Tenant: 1\r\n").text == "-")
+        #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
+    }
+
     @Test func onlyPublicPagesAreForThoseWhoSayWhoTheyAre() throws {
         for (control, isShared) in [("max-age=60", false), ("public, max-age=60", true), ("s-maxage=60", true)] {
             let bench = try Self.bench("Cache-Control: \(control)\r\n")

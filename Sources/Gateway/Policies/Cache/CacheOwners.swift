@@ -1,0 +1,136 @@
+import Posix
+import Raft
+import TLS
+
+/// The nodes that bring each other what their caches have.
+package struct CacheNodes: Hashable, Sendable {
+    package struct Other: Hashable, Sendable {
+        package var id: UInt64
+        /// Of its Raft port.
+        package var address: SocketAddress
+        /// Knows the secret by which that node lets others in.
+        package var client: TLSClient
+
+        package init(id: UInt64, address: SocketAddress, client: TLSClient) {
+            self.id = id
+            self.address = address
+            self.client = client
+        }
+    }
+
+    package var own: UInt64
+    package var others: [Other]
+
+    package init(own: UInt64, others: [Other]) {
+        self.own = own
+        self.others = others
+    }
+
+    package static let none = CacheNodes(own: 0, others: [])
+}
+
+/// Which node fetches what, in plain memory of a routing table.
+///
+/// Each address belongs to the node that has the highest weight for it (rendezvous hashing). So all nodes choose the same one
+/// without a word, and the others keep theirs when one comes or goes.
+package struct CacheOwners {
+    struct Node {
+        var id: UInt64
+        /// Whose requests its connections are for: see `ListenerTerms.name`.
+        var listener: UInt64
+        var backend: BackendSlot
+        /// How a connection to it begins.
+        var greeting: UnsafeRawBufferPointer
+    }
+
+    private let own: UInt64
+    let nodes: UnsafeBufferPointer<Node>
+
+    /// - Parameter register: gives a backend its counters and its number.
+    init(
+        _ nodes: CacheNodes, of configuration: GatewayConfiguration, in memory: PlanMemory,
+        register: (BackendKey) -> (BackendCountersReference, UInt32)
+    ) {
+        own = nodes.own
+        let listeners = configuration.routes.contains { $0.behavior.cache != nil } ? configuration.listeners : []
+        self.nodes = memory.copy(
+            listeners.flatMap { listener -> [Node] in
+                nodes.others.map { node -> Node in
+                    // No upstream has such a name.
+                    let key = BackendKey(upstream: "cache of \(listener.name)", address: node.address)
+                    let (counters, id) = register(key)
+                    let name = StableHash.hash(listener.name)
+                    let backend = BackendSlot(
+                        address: node.address, weight: 1, isUsable: true, isBackup: false, counters: counters,
+                        security: Unmanaged.passUnretained(node.client), version: .http1, runtimeID: id)
+                    let greeting = UnsafeRawBufferPointer(memory.copy(VisitorGreeting.bytes(name)))
+                    return Node(id: node.id, listener: name, backend: backend, greeting: greeting)
+                }
+            })
+    }
+
+    private init() {
+        own = 0
+        nodes = UnsafeBufferPointer(start: nil, count: 0)
+    }
+
+    /// This node fetches everything by itself.
+    static var none: CacheOwners { CacheOwners() }
+
+    /// The place of the other node that fetches what has this key; nil: this one does.
+    func owner(of key: UnsafeRawBufferPointer, listener: UInt64, at now: Instant) -> Int? {
+        let hash = StableHash.hash(key)
+        let able = nodes.indices.filter {
+            nodes[$0].listener == listener && !nodes[$0].backend.counters.pointee.isPassedOver(at: now)
+        }
+        let owner = Self.owner(of: hash, among: [own] + able.map { nodes[$0].id })
+        return able.first { nodes[$0].id == owner }
+    }
+
+    package static func owner(of key: UInt64, among nodes: [UInt64]) -> UInt64? {
+        nodes.max { mix(mix($0) ^ key) < mix(mix($1) ^ key) }
+    }
+}
+
+/// What a node says of the answer that it wants another one to bring.
+package struct OwnersTask: Hashable, Sendable {
+    static let field: StaticString = "gwnode-cache"
+
+    /// See `CacheRules.scope`: the other one has to serve the request in the same way.
+    package var scope: UInt64
+    /// The purges that the node knows. What was fetched before them is no use to it.
+    package var purges: UInt64
+
+    package init(scope: UInt64, purges: UInt64) {
+        self.scope = scope
+        self.purges = purges
+    }
+
+    /// Nil for what no node writes.
+    package init?(_ value: UnsafeRawBufferPointer) {
+        guard value.count == 32, let scope = Self.number(value[..<16]), let purges = Self.number(value[16...]) else {
+            return nil
+        }
+        self.init(scope: scope, purges: purges)
+    }
+
+    private static func number(_ digits: Slice<UnsafeRawBufferPointer>) -> UInt64? {
+        var number: UInt64 = 0
+        for digit in digits {
+            switch digit {
+            case 0x30...0x39: number = number << 4 | UInt64(digit - 0x30)
+            case 0x61...0x66: number = number << 4 | UInt64(digit - 0x61 + 10)
+            case _: return nil
+            }
+        }
+        return number
+    }
+
+    /// The whole line.
+    func write(to output: inout HeadOutput) {
+        output.write("Gwnode-Cache: ")
+        output.write(hexadecimal: scope)
+        output.write(hexadecimal: purges)
+        output.write("\r\n")
+    }
+}

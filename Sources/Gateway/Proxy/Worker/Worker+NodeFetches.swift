@@ -1,0 +1,238 @@
+import Posix
+import Synchronization
+
+/// Answers that other nodes bring: of what many nodes want, one of them asks the backend.
+///
+/// Nobody depends on it. Whatever goes wrong, those who wait go on as if no other node had been asked.
+extension Worker where E: ~Copyable {
+    /// Under way at a time. Beyond that this node fetches by itself.
+    private static var mostNodeFetches: Int { 64 }
+    /// For which a node is not asked again that has not kept up.
+    private static var absence: Nanoseconds { .seconds(2) }
+    /// For which this node fetches by itself what another one could not bring.
+    private static var pauseAfterRefusal: Nanoseconds { .seconds(10) }
+    /// The same after an answer that perhaps not all can use who have waited for it.
+    private static var pauseAfterAnswer: Nanoseconds { .milliseconds(100) }
+    /// For which a connection to another node is kept.
+    private static var keepAlive: Nanoseconds { .seconds(60) }
+
+    /// Has another node bring an answer. False if this one has to fetch it.
+    mutating func ask(
+        _ node: CacheOwners.Node, for filling: Filling, insteadOf stale: StoredAnswer?, _ rules: CacheRules,
+        _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
+    ) -> Bool {
+        guard nodeFetches < Self.mostNodeFetches,
+            let question = writeQuestion(to: node, in: filling.scope, head, request, bytes)
+        else { return false }
+        let slot: Slot
+        if let idle = takeIdle(node.backend, for: request) {
+            slot = idle
+            upstreams[slot].pointee.isReused = true
+        } else {
+            let dialled = try? dial(node.backend, options.pauses.owner, for: request, after: node.greeting)
+            guard let dialled else { return false }
+            slot = dialled
+            upstreams[slot].pointee.longHead = keptRequests.hold(copyOf: question)
+        }
+        filling.request = Array(question)
+        let upstream = upstreams[slot]
+        upstream.pointee.request = .none
+        upstream.pointee.nodeFetch = .passRetained(
+            NodeFetch(filling, by: rules.terms, at: node.backend.counters, insteadOf: stale))
+        nodeFetches += 1
+        if upstream.pointee.isReused { sendQuestion(question, slot) } else { upstream.pointee.state = .nodeFetch }
+        // To connect, too.
+        setTimer(.responseHead, upstream: slot, options.pauses.owner)
+        return true
+    }
+
+    /// The request as this node would send it to a backend, without what is one client's alone.
+    private mutating func writeQuestion(
+        to node: CacheOwners.Node, in scope: UInt64, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ bytes: UnsafeRawBufferPointer
+    ) -> UnsafeRawBufferPointer? {
+        guard let facts = request.pointee.knownFacts else { return nil }
+        let withheld = (0..<head.fieldCount).filter {
+            fields[$0].known == .unknown && Self.isWithheld(fields[$0], of: bytes)
+        }
+        for index in withheld { fields.drop(index) }
+        // The client's own conditions still count when it gets the answer.
+        defer { for index in withheld { fields[index].known = .unknown } }
+        var line = HeadOutput(answerBuffer)
+        options.cache.task(in: scope).write(to: &line)
+        var edits = RequestEdits()
+        edits.lines.add(UnsafeRawBufferPointer(rebasing: answerBuffer[..<(line.count ?? 0)]))
+        let context = ForwardingContext(
+            client: request.pointee.address, scheme: facts.isSecure ? .https : .http, backend: node.backend.address)
+        let trace = RequestTrace.decide(
+            head, of: bytes, fields, tables.current.pointee.tracing, isTrusted: false, &traceRandom)
+        let count = RequestHeadWriter.write(
+            head, of: bytes, fields: fields, context: context, trace: trace, edits: edits, into: headBuffer)
+        return count.map { UnsafeRawBufferPointer(rebasing: headBuffer[..<$0]) }
+    }
+
+    private static func isWithheld(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
+        switch field.name.count {
+        case 6: source.equals(field.name, "cookie")
+        case 12: source.equals(field.name, OwnersTask.field)
+        case 13: source.equals(field.name, "authorization") || source.equals(field.name, "if-none-match")
+        case 17: source.equals(field.name, "if-modified-since")
+        case _: false
+        }
+    }
+
+    private mutating func sendQuestion(_ question: UnsafeRawBufferPointer, _ slot: Slot) {
+        upstreams[slot].pointee.beginExchange(.nodeFetch)
+        engine.receive(slot, limit: Scratch.headCapacity)
+        // What the kernel does not take at once is the engine's.
+        _ = engine.send(slot, question)
+    }
+
+    mutating func nodeFetchConnected(_ slot: Slot) {
+        let upstream = upstreams[slot]
+        // It came too late for its question.
+        if upstream.pointee.nodeFetch == nil { return keepIdle(slot, for: Self.keepAlive) }
+        sendQuestion(upstream.pointee.longHead.bytes, slot)
+        keptRequests.giveBack(&upstream.pointee.longHead)
+    }
+
+    // What the other node says.
+
+    mutating func nodeFetchReceived(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
+        let upstream = upstreams[slot]
+        upstream.pointee.hasReplied = true
+        guard upstream.pointee.awaitsHead else { return takeContent(slot, upstream, bytes) }
+        var rest = bytes
+        while true {
+            let source = UnsafeRawBufferPointer(rest)
+            let limits = tables.current.pointee.clients.responseHead
+            switch ResponseParser.parse(
+                source, to: .get, fields: fields, progress: &upstream.pointee.parse, limits: limits)
+            {
+            case .incomplete where rest.count < Scratch.unreadCapacity:
+                engine.unread(slot, source)
+                return engine.receiveMore(slot)
+            case .incomplete, .invalid: return endNodeFetch(slot, .refused)
+            case .complete(let head) where head.traits.isInterim:
+                upstream.pointee.parse = ParseProgress()
+                setTimer(.responseHead, upstream: slot, Self.silence)
+                rest = UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...])
+                if rest.isEmpty { return engine.receive(slot, limit: Scratch.headCapacity) }
+            case .complete(let head):
+                guard let nodeFetch = upstream.pointee.nodeFetch?.takeUnretainedValue(), isKeptThere(head, source),
+                    nodeFetch.filling.take(
+                        head, source, fields, by: nodeFetch.terms, at: seconds,
+                        oldest: nodeFetch.stale?.age(at: now) ?? .max)
+                else { return endNodeFetch(slot, .refused) }
+                upstream.pointee.awaitsHead = false
+                upstream.pointee.body = BodyDecoder(head.traits.framing, from: .backend)
+                return takeContent(slot, upstream, UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...]))
+            }
+        }
+    }
+
+    /// Whether the other node has the answer in its cache, or gets it there. What it says of that is not for clients.
+    private func isKeptThere(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
+        // Behind what backends and caches in front of them have said.
+        guard
+            let index = (0..<head.fieldCount).last(where: { source.equals(fields[$0].name, "cache-status") })
+        else { return false }
+        let status = source[fields[index].value.range]
+        fields.drop(index)
+        return status.split(separator: UInt8(ascii: ";")).contains {
+            $0.elementsEqual(" stored".utf8) || $0.starts(with: " ttl=".utf8)
+        }
+    }
+
+    private mutating func takeContent(
+        _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ bytes: UnsafeMutableRawBufferPointer
+    ) {
+        guard let nodeFetch = upstream.pointee.nodeFetch?.takeUnretainedValue(),
+            let progress = try? upstream.pointee.body.decode(bytes),
+            nodeFetch.filling.take(
+                UnsafeRawBufferPointer(rebasing: bytes[progress.data]), limit: nodeFetch.terms.objectBytes,
+                in: options.cache)
+        else { return endNodeFetch(slot, .refused) }
+        if progress.isComplete { return endNodeFetch(slot, .done(isClean: progress.consumed == bytes.count)) }
+        setTimer(.responseBody, upstream: slot, Self.silence)
+        if progress.consumed == bytes.count { return engine.receive(slot, limit: Scratch.capacity) }
+        engine.unread(slot, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
+        engine.receiveMore(slot)
+    }
+
+    // How it ends.
+
+    enum NodeFetchEnd {
+        /// The answer is there, and perhaps more than that.
+        case done(isClean: Bool)
+        /// The other node has nothing that can be kept.
+        case refused
+        /// It can not be reached, or is too slow.
+        case absent
+        /// The connection had ended before the question came.
+        case stale
+    }
+
+    mutating func endNodeFetch(_ slot: Slot, _ end: NodeFetchEnd, isConnecting: Bool = false) {
+        let upstream = upstreams[slot]
+        guard let nodeFetch = upstream.pointee.nodeFetch?.takeRetainedValue() else { return closeUpstream(slot) }
+        upstream.pointee.nodeFetch = nil
+        nodeFetches -= 1
+        nodeFetch.counters.pointee.activeRequests.subtract(1, ordering: .releasing)
+        var (answer, solitude, isKept) = (StoredAnswer?.none, Self.pauseAfterRefusal, false)
+        switch end {
+        case .done(let isClean):
+            answer = nodeFetch.filling.finish(at: now)
+            (solitude, isKept) = (Self.pauseAfterAnswer, isClean)
+        case .refused: break
+        case .absent: nodeFetch.counters.pointee.avoid(until: now + Self.absence)
+        case .stale: solitude = .zero
+        }
+        if answer != nil {
+            counters.pointee.nodeFetchesDone.increase()
+        } else {
+            counters.pointee.nodeFetchesFailed.increase()
+        }
+        tell(options.cache.end(nodeFetch.filling, with: answer, solitude: solitude, at: now))
+        if isConnecting { return }
+        if isKept, !upstream.pointee.isSendBroken { keepIdle(slot, for: Self.keepAlive) } else { closeUpstream(slot) }
+    }
+
+    /// Those who wait go on. A connection that is still being made is for the next question.
+    mutating func nodeFetchTimeout(_ slot: Slot) {
+        let upstream = upstreams[slot]
+        guard upstream.pointee.nodeFetch != nil, upstream.pointee.longHead.base != nil else {
+            return endNodeFetch(slot, .absent)
+        }
+        keptRequests.giveBack(&upstream.pointee.longHead)
+        endNodeFetch(slot, .absent, isConnecting: true)
+        setTimer(.connect, upstream: slot, UpstreamTimeouts.standard.connect)
+    }
+
+    /// The connection has ended.
+    mutating func nodeFetchLost(_ slot: Slot) {
+        let upstream = upstreams[slot]
+        endNodeFetch(slot, upstream.pointee.isReused && !upstream.pointee.hasReplied ? .stale : .absent)
+    }
+}
+
+/// A question to another node, on behalf of all who want the answer here.
+final class NodeFetch {
+    let filling: Filling
+    let terms: KeepingTerms
+    /// Of the other node. They are there as long as a request is under way.
+    let counters: BackendCountersReference
+    /// What there is of the answer.
+    let stale: StoredAnswer?
+
+    init(
+        _ filling: Filling, by terms: KeepingTerms, at counters: BackendCountersReference,
+        insteadOf stale: StoredAnswer?
+    ) {
+        self.filling = filling
+        self.terms = terms
+        self.counters = counters
+        self.stale = stale
+        counters.pointee.activeRequests.add(1, ordering: .relaxed)
+    }
+}

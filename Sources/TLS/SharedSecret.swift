@@ -1,0 +1,32 @@
+import COpenSSL
+
+/// Random bytes that both ends of a connection know, and prove to know in place of certificates.
+package struct SharedSecret: Hashable, Sendable {
+    package static let byteCount = Int(GW_SECRET_BYTES)
+
+    package let bytes: [UInt8]
+
+    /// Nil unless there are `byteCount`.
+    package init?(bytes: [UInt8]) {
+        guard bytes.count == Self.byteCount else { return nil }
+        self.bytes = bytes
+    }
+
+    package static func random() -> SharedSecret {
+        var source = SystemRandomNumberGenerator()
+        return SharedSecret(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &source) })!
+    }
+}
+
+/// The copy of a secret that the connections of a context go by. It has to outlive the context.
+struct InstalledSecret: ~Copyable {
+    private let memory: UnsafeMutableRawPointer
+
+    init(_ secret: SharedSecret, in context: OpaquePointer) throws(TLSFailure) {
+        memory = .allocate(byteCount: SharedSecret.byteCount, alignment: 1)
+        UnsafeMutableRawBufferPointer(start: memory, count: SharedSecret.byteCount).copyBytes(from: secret.bytes)
+        guard gw_share_secret(context, memory) == 1 else { throw .noted("cannot use a shared secret") }
+    }
+
+    deinit { memory.deallocate() }
+}

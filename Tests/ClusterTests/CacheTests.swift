@@ -1,0 +1,156 @@
+import CLinux
+import FoundationEssentials
+import Glibc
+import Posix
+import Synchronization
+import Testing
+
+/// A backend of pages that expire after a second. It counts who asks, and can have them wait.
+private final class PageBackend: Sendable {
+    let address: SocketAddress
+    private let listener: Int32
+    private let state = Mutex((requests: [String: Int](), isHeld: false))
+
+    /// Serves until `stop`, or to the end of the process.
+    init() throws {
+        let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
+        address = Socket.localAddress(of: socket.raw)!
+        listener = socket.take()
+        _ = fcntl(listener, F_SETFL, 0)
+        _ = try Posix.Thread(name: "pages") { [self] in
+            pthread_detach(pthread_self())
+            while true {
+                let connection = accept(listener, nil, nil)
+                guard connection >= 0 else { return }
+                _ = try? Posix.Thread(name: "page") { [self] in
+                    pthread_detach(pthread_self())
+                    serve(connection)
+                    close(connection)
+                }
+            }
+        }
+    }
+
+    func stop() {
+        hold(false)
+        shutdown(listener, Int32(SHUT_RDWR))
+    }
+
+    func requests(for path: String) -> Int { state.withLock { $0.requests[path] ?? 0 } }
+
+    /// Whether those who ask from now on wait; pages that were waited for last for a minute.
+    func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
+
+    private func serve(_ connection: Int32) {
+        var bytes = [UInt8](repeating: 0, count: 16_384)
+        // The requests of these tests come whole and one at a time.
+        while true {
+            let count = recv(connection, &bytes, bytes.count, 0)
+            guard count > 0 else { return }
+            let path = String(decoding: bytes[..<count], as: UTF8.self).split(separator: " ")[1]
+            let isHeld = state.withLock { state in
+                state.requests[String(path), default: 0] += 1
+                return state.isHeld
+            }
+            while state.withLock({ $0.isHeld }) { _ = poll(nil, 0, 1) }
+            let text =
+                "HTTP/1.1 200 OK\r\nCache-Control: max-age=\(isHeld ? 60 : 1)\r\nContent-Length: 4\r\n\r\npage"
+            guard Glibc.send(connection, text, text.utf8.count, Int32(MSG_NOSIGNAL)) == text.utf8.count else { return }
+        }
+    }
+}
+
+/// One of many clients that ask at the same time.
+private final class Asker {
+    private var client: BlockingClient
+
+    init(_ address: SocketAddress) throws { client = try BlockingClient(address, timeoutMilliseconds: 30_000) }
+
+    func ask(_ path: String) throws { try client.ask("GET", path, fields: ["Host": "shop.test"]) }
+    func answer() throws -> BlockingClient.Response { try client.answer() }
+}
+
+extension ClusterTests {
+    /// Nodes that fetch for each other.
+    @Suite struct CacheTests {
+        private static let clients = 1000
+
+        private func cluster(_ backend: PageBackend) throws -> TestCluster {
+            let cluster = try TestCluster()
+            let file = cluster.gatewayFile()
+                .replacing("routes: [", with: "routes: [{ path: \"/page\", upstream: \"pages\", cache: true }, ")
+                .replacing(
+                    "upstreams: [", with: "upstreams: [{ name: \"pages\", backends: [\"\(backend.address)\"] }, ")
+            let path = "\(cluster.directory)/pages.json5"
+            try file.write(toFile: path, atomically: false, encoding: .utf8)
+            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
+            try #require(status == 0, "\(output)")
+            return cluster
+        }
+
+        /// Has the nodes get these pages, and waits until they have expired, and no node is left alone any more for what it has
+        /// missed before.
+        private func expire(_ paths: [String], at nodes: [TestCluster.Node]) throws {
+            for node in nodes {
+                for path in paths {
+                    let isCached = eventually { () -> Bool? in
+                        guard let asker = try? Asker(node.proxy), (try? asker.ask(path)) != nil else { return nil }
+                        return (try? asker.answer())?.fields["cache-status"] == nil ? nil : true
+                    }
+                    try #require(isCached == true)
+                }
+            }
+            let end = Instant.now() + .milliseconds(2200)
+            _ = eventually { Instant.now() > end ? true : nil }
+        }
+
+        private func ask(_ paths: [String], at nodes: [TestCluster.Node]) throws -> [Asker] {
+            let askers = try (0..<Self.clients).map { try Asker(nodes[$0 % nodes.count].proxy) }
+            for (index, asker) in askers.enumerated() { try asker.ask(paths[index / nodes.count % paths.count]) }
+            return askers
+        }
+
+        /// On a busy machine, the owner of a page may give no sign in time, so that another node has fetched it, too, before the
+        /// many come: then the next page counts.
+        @Test func oneRequestBringsAnExpiredPageToAllNodes() throws {
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let cluster = try cluster(backend)
+            var counts: [Int] = []
+            while counts.last != 1, counts.count < 20 {
+                let path = "/page/\(counts.count)"
+                try expire([path], at: cluster.nodes)
+                let before = backend.requests(for: path)
+                backend.hold(true)
+                var askers = try cluster.nodes.map { try Asker($0.proxy) }
+                for asker in askers { try asker.ask(path) }
+                let patience = Instant.now() + .milliseconds(200)
+                _ = eventually { Instant.now() > patience && backend.requests(for: path) > before ? true : nil }
+                let isShared = backend.requests(for: path) == before + 1
+                if isShared { askers += try ask([path], at: cluster.nodes) }
+                backend.hold(false)
+                for asker in askers { #expect(try asker.answer().status == 200) }
+                counts.append(backend.requests(for: path) - before)
+                #expect(!isShared || counts.last == 1)
+            }
+            print("cache: \(Self.clients) clients of three nodes led to so many requests: \(counts)")
+            #expect(counts.last == 1, "\(counts)\n\(cluster.logs())")
+        }
+
+        /// Some of the pages are with the node that dies, or that hangs, while the others wait for it.
+        @Test(arguments: [SIGKILL, SIGSTOP]) func aLostOwnerKeepsNoPageBack(signal: Int32) throws {
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let cluster = try cluster(backend)
+            let paths = (0..<12).map { "/page/\($0)" }
+            try expire(paths, at: cluster.nodes)
+            backend.hold(true)
+            let askers = try ask(paths, at: Array(cluster.nodes[..<2]))
+            cluster.nodes[2].process?.signal(signal)
+            backend.hold(false)
+            for asker in askers { #expect(try asker.answer().status == 200) }
+            // Without it, as before.
+            for path in paths { #expect(try BlockingClient.get(cluster.nodes[0].proxy, path + "/new").status == 200) }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+import Gateway
+import Glibc
+import Posix
+import Testing
+
+/// The memory of the cache, without sockets.
+@Suite struct AnswerStoreTests {
+    private static let limit = 1 << 20
+
+    /// Pages of random sizes, ten times as many as there is room for, are wanted, changed and purged in a random order.
+    @Test(arguments: [1, 2, 3] as [UInt64])
+    func whatItCountsIsWhatItHas(seed: UInt64) throws {
+        let store = AnswerStore(limit: Self.limit, seed: seed)
+        var random = RandomSource(seed: seed)
+        let message = Message("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
+        let head = try message.requestHead()
+        let now = Instant.now()
+        let sizes = (0..<2000).map { _ in Int(random.below(10_000)) }
+
+        func withKey<Result>(_ number: Int, _ body: (UnsafeRawBufferPointer) throws -> Result) rethrows -> Result {
+            try Array("/\(number % 50)/\(number)".utf8).withUnsafeBytes(body)
+        }
+        func ask(_ number: Int, mayFill: Bool) -> CacheReply {
+            withKey(number) { key in
+                let question = CacheQuestion(key: key, hash: store.hash(key), path: key, mayFill: mayFill)
+                return store.ask(question, head, UnsafeRawBufferPointer(message.bytes), message.fields, at: now)
+            }
+        }
+
+        var (most, wrong) = (0, 0)
+        for _ in 0..<30_000 {
+            let number = Int(random.below(2000))
+            switch ask(number, mayFill: true) {
+            case .answer(let answer): if answer.body.bytes.count != sizes[number] { wrong += 1 }
+            case .fetch(let filling, _):
+                let body = StoredBody(malloc(sizes[number]), count: sizes[number])
+                let answer = StoredAnswer(
+                    head: Array("200 OK\r\n".utf8), status: 200, body: body, lifetime: AnswerLifetime(fresh: 60),
+                    at: now)
+                // Some can not be kept.
+                _ = store.end(filling, with: random.below(20) == 0 ? nil : answer, at: now)
+            case .ask, .busy, .wait, .pass: wrong += 1
+            }
+            most = max(most, store.byteCount)
+            if random.below(100) == 0 { withKey(Int(random.below(2000)), store.forget) }
+            if random.below(1000) == 0 { store.purge(.path("/\(random.below(50))", host: nil)) }
+        }
+        #expect(wrong == 0)
+        #expect(most <= Self.limit && most > Self.limit * 9 / 10)
+
+        var (answers, bytes) = (0, 0)
+        for number in sizes.indices {
+            guard case .answer(let answer) = ask(number, mayFill: false) else { continue }
+            answers += 1
+            bytes += answer.body.bytes.count
+        }
+        #expect(answers == store.answerCount && bytes < store.byteCount && bytes > Self.limit / 2)
+        for number in sizes.indices { withKey(number, store.forget) }
+        #expect(store.byteCount == 0 && store.answerCount == 0)
+    }
+
+    /// All nodes choose the same one, and a node that leaves takes only its own along.
+    @Test func eachAddressHasAnOwner() {
+        let keys = (0..<3000).map { mix($0) }
+        let owners = keys.map { CacheOwners.owner(of: $0, among: [1, 2, 3]) }
+        #expect(owners == keys.map { CacheOwners.owner(of: $0, among: [3, 1, 2]) })
+        for node in 1...3 as ClosedRange<UInt64> { #expect(800...1200 ~= owners.count { $0 == node }) }
+        for (key, owner) in zip(keys, owners) where owner != 2 {
+            #expect(CacheOwners.owner(of: key, among: [1, 3]) == owner)
+        }
+    }
+
+    @Test(arguments: [
+        "", "0123456789abcdef0123456789abcde", "0123456789ABCDEF0123456789abcdef", "+123456789abcdef0123456789abcdef",
+    ])
+    func whatNoNodeSaysIsNoTask(text: String) {
+        func task(_ text: String) -> OwnersTask? { Array(text.utf8).withUnsafeBytes { OwnersTask($0) } }
+        #expect(task(text) == nil)
+        #expect(task("0123456789abcdef0000000000000010") == OwnersTask(scope: 0x0123_4567_89ab_cdef, purges: 16))
+    }
+}

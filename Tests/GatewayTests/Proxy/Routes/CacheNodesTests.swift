@@ -1,0 +1,257 @@
+import CLinux
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+import TLS
+import Testing
+
+/// Nodes that bring each other what their caches have, each with a real worker.
+@Suite struct CacheNodesTests {
+    /// The port by which others reach a node. It does what Raft does with connections that are not for consensus.
+    private final class Door: Sendable {
+        let address: SocketAddress
+        private let listener: Int32
+        private let isOpen: Mutex<Bool>
+
+        init(to pool: WorkerPool, isOpen: Bool) throws {
+            let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
+            address = Socket.localAddress(of: socket.raw)!
+            listener = socket.take()
+            _ = fcntl(listener, F_SETFL, 0)
+            self.isOpen = Mutex(isOpen)
+            _ = try Thread(name: "door") { [self] in
+                pthread_detach(pthread_self())
+                while true {
+                    let connection = accept(listener, nil, nil)
+                    guard connection >= 0 else { return }
+                    while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
+                    var greeting = [UInt8](repeating: 0, count: VisitorGreeting.byteCount)
+                    _ = recv(connection, &greeting, greeting.count, Int32(MSG_WAITALL))
+                    _ = fcntl(connection, F_SETFL, O_NONBLOCK)
+                    pool.serveNode(on: connection, listener: VisitorGreeting.word(in: greeting) ?? 0)
+                }
+            }
+        }
+
+        func open() { isOpen.withLock { $0 = true } }
+
+        func close() {
+            open()
+            shutdown(listener, Int32(SHUT_RDWR))
+        }
+    }
+
+    private final class Node {
+        let gateway: TestGateway
+        let door: Door
+        private let secret = SharedSecret.random()
+        private let configuration: GatewayConfiguration
+
+        /// - Parameter patience: with another node that is to bring something.
+        init(_ configuration: GatewayConfiguration, patience: Nanoseconds = .seconds(20), isOpen: Bool = true) throws {
+            self.configuration = configuration
+            let options = ProxyOptions(
+                limits: TestGateway.limits, pauses: ProxyPauses(owner: patience), desk: try TLSServer(secret))
+            gateway = try TestGateway(configuration, options: options, secrets: nil, listener: "web")
+            door = try Door(to: gateway.pool, isOpen: isOpen)
+        }
+
+        deinit { door.close() }
+
+        func client() throws -> TLSClient { try TLSClient(secret) }
+
+        /// From now on it is node `own`, and the other one is node `id`.
+        func meet(_ other: Node, id: UInt64 = 2, own: UInt64 = 1) throws {
+            let others = [CacheNodes.Other(id: id, address: other.door.address, client: try other.client())]
+            gateway.publish(configuration, cacheNodes: CacheNodes(own: own, others: others))
+            #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        }
+
+        func purge(count: UInt64 = 1) {
+            gateway.pool.cache.carryOut([.path("/", host: nil)], count: count)
+        }
+
+        var statistics: ProxyStatistics { gateway.pool.statistics }
+    }
+
+    private static let paths = (0..<40).map { "/page/\($0)" }
+
+    /// A backend that answers with the number of the request.
+    private static func counter(_ fields: String = "Cache-Control: max-age=60\r\n") throws -> TestBackend {
+        let count = Mutex(0)
+        return try TestBackend(answering: { _ in
+            let number = count.withLock { count in
+                count += 1
+                return "\(count)"
+            }
+            return "HTTP/1.1 200 OK\r\n\(fields)Content-Length: \(number.utf8.count)\r\n\r\n\(number)"
+        })
+    }
+
+    private static func configuration(
+        _ backend: TestBackend, _ change: (inout RouteBehavior) -> Void = { _ in }
+    ) -> GatewayConfiguration {
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.routes[0].behavior.cache = CachePolicy()
+        change(&configuration.routes[0].behavior)
+        return configuration
+    }
+
+    private static func isBrought(_ response: Wire.Message) -> Bool {
+        response["Cache-Status"]?.hasSuffix("; detail=other-node") == true
+    }
+
+    /// Both have had all pages, and these were purged.
+    private static func afterPurge(
+        _ configuration: GatewayConfiguration, _ backend: TestBackend, isCarriedOutByBoth: Bool = true
+    ) throws -> (one: Node, two: Node) {
+        let (one, two) = try (Node(configuration), Node(configuration))
+        try one.meet(two)
+        for node in [one, two] {
+            let client = try node.gateway.connect()
+            for path in paths { #expect(try client.get(path).status == 200) }
+        }
+        #expect(backend.requests.count == 2 * paths.count, "no node knows what it has not had")
+        one.purge()
+        if isCarriedOutByBoth { two.purge() }
+        return (one, two)
+    }
+
+    @Test func theOwnerFetchesForAll() throws {
+        let backend = try Self.counter("Cache-Control: max-age=60\r\nCache-Tag: news\r\nSet-X: 1\r\n")
+        let configuration = Self.configuration(backend) { behavior in
+            behavior.responseHeaders = HeaderEdits(add: [.line("X-Added", "1")])
+        }
+        let (one, two) = try Self.afterPurge(configuration, backend)
+        var (client, brought) = (try one.gateway.connect(), 0)
+        for path in Self.paths {
+            let response = try client.get(path)
+            #expect(response.status == 200 && Int(response.text)! > 2 * Self.paths.count)
+            #expect(response.all("X-Added") == ["1"] && response.all("Cache-Status").count == 1)
+            if Self.isBrought(response) { brought += 1 }
+        }
+        #expect(0 < brought && brought < Self.paths.count)
+        #expect(backend.requests.count == 3 * Self.paths.count)
+        client = try two.gateway.connect()
+        for path in Self.paths { #expect(try client.get(path).status == 200) }
+        #expect(backend.requests.count == 4 * Self.paths.count - brought)
+        #expect(one.statistics.nodeFetchesDone == UInt64(brought) && one.statistics.nodeFetchesFailed == 0)
+        // The questions of nodes are no client's.
+        #expect(two.statistics.requests == UInt64(2 * Self.paths.count))
+        let label = configuration.routes[0].label
+        #expect(two.gateway.wait { two.gateway.measures(route: label).requestCount == two.statistics.requests })
+        #expect(backend.requests.allSatisfy { $0["X-Forwarded-Proto"] == "http" && $0["Gwnode-Cache"] == nil })
+        #expect(backend.requests.allSatisfy { $0["X-Forwarded-For"]?.hasPrefix("127.0.0.1") == true })
+        // Its tags came along.
+        one.gateway.pool.cache.purge(.tag("news"))
+        #expect(one.statistics.cachedAnswers == 0)
+    }
+
+    @Test func whatWasFetchedBeforeAPurgeIsNoUse() throws {
+        let backend = try Self.counter()
+        let (one, two) = try Self.afterPurge(Self.configuration(backend), backend, isCarriedOutByBoth: false)
+        let client = try one.gateway.connect()
+        for path in Self.paths { #expect(try Int(client.get(path).text)! > 2 * Self.paths.count) }
+        #expect(one.statistics.nodeFetchesDone == 0 && one.statistics.nodeFetchesFailed > 0)
+        #expect(two.statistics.cachedAnswers == Self.paths.count)
+    }
+
+    @Test func whatOneClientSaysStaysAtItsNode() throws {
+        let backend = try Self.counter("Cache-Control: public, max-age=60\r\n")
+        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(ignoreCookies: true) }
+        let (one, two) = try Self.afterPurge(configuration, backend)
+        let client = try one.gateway.connect()
+        for path in Self.paths.prefix(20) {
+            #expect(try !Self.isBrought(client.get(path, fields: "Authorization: Basic YTph\r\n")))
+        }
+        #expect(one.statistics.nodeFetchesDone == 0 && one.statistics.nodeFetchesFailed == 0)
+        let before = backend.requests.count
+        for path in Self.paths.suffix(20) {
+            let isBrought = Self.isBrought(try client.get(path, fields: "Cookie: a=1\r\n"))
+            #expect((backend.requests.last?["Cookie"] == nil) == isBrought)
+        }
+        #expect(one.statistics.nodeFetchesDone > 0 && backend.requests.count == before + 20)
+        #expect(two.statistics.cachedAnswers == Int(one.statistics.nodeFetchesDone))
+    }
+
+    /// Each of two nodes wants the other one to fetch, and both have begun to wait.
+    @Test func nodesDoNotWaitForEachOther() throws {
+        let backend = try Self.counter()
+        let configuration = Self.configuration(backend)
+        let nodes = [try Node(configuration, isOpen: false), try Node(configuration, isOpen: false)]
+        for node in nodes {
+            let client = try node.gateway.connect()
+            for path in Self.paths { #expect(try client.get(path).status == 200) }
+            node.purge()
+        }
+        try nodes[0].meet(nodes[1])
+        try nodes[1].meet(nodes[0])
+        let clients = try nodes.flatMap { node in
+            try Self.paths.map { path in
+                let client = try node.gateway.connect()
+                try client.send("GET \(path) HTTP/1.1\r\nHost: test\r\n\r\n")
+                return client
+            }
+        }
+        for node in nodes { #expect(node.gateway.wait { node.statistics.requests == UInt64(2 * Self.paths.count) }) }
+        for node in nodes { node.door.open() }
+        for client in clients { #expect(try client.message().status == 200) }
+        for node in nodes { #expect(node.statistics.nodeFetchesDone > 0 && node.statistics.nodeFetchesFailed == 0) }
+    }
+
+    @Test(arguments: [false, true]) func aNodeThatDoesNotAnswerKeepsNobody(isThere: Bool) throws {
+        let backend = try Self.counter()
+        let configuration = Self.configuration(backend)
+        let one = try Node(configuration, patience: .milliseconds(20))
+        let two = try Node(configuration, isOpen: false)
+        if !isThere { two.door.close() }
+        try one.meet(two)
+        let client = try one.gateway.connect()
+        for _ in 0..<2 {
+            for path in Self.paths { #expect(try client.get(path).status == 200) }
+            one.purge()
+        }
+        #expect(backend.requests.count == 2 * Self.paths.count)
+        #expect(one.statistics.nodeFetchesDone == 0 && one.statistics.nodeFetchesFailed > 0)
+        #expect(two.statistics.requests == 0)
+    }
+
+    // Whoever connects to the port of a node.
+
+    @Test func whoIsNoNodeGetsNothing() throws {
+        let backend = try Self.counter()
+        let node = try Node(Self.configuration(backend))
+        let plain = try Wire(to: node.door.address)
+        try plain.send(VisitorGreeting.bytes(0))
+        try plain.send(Wire.get)
+        #expect(try plain.message().status == 400, "it has to speak TLS")
+        let stranger = try Wire(to: node.door.address)
+        try stranger.send(VisitorGreeting.bytes(0))
+        #expect(throws: (any Error).self) { try stranger.secure(SecureEnd(TLSClient(.random()))) }
+        let certified = try Wire(to: node.door.address)
+        try certified.send(VisitorGreeting.bytes(0))
+        #expect(throws: (any Error).self) { try certified.secure(SecureEnd(try TestSecrets().client())) }
+        // A client that says what nodes say is a client.
+        let client = try node.gateway.connect()
+        let response = try client.get(fields: "Gwnode-Cache: 0123456789abcdef0000000000000010\r\n")
+        #expect(response.status == 200 && response["Cache-Status"] == "gwnode; fwd=uri-miss; stored")
+        #expect(backend.requests.count == 1)
+    }
+
+    /// A node gets only what the cache has or keeps, by the same route.
+    @Test func nodesGetNothingElse() throws {
+        let backend = try Self.counter()
+        for hasCache in [false, true] {
+            let node = try Node(Self.configuration(backend) { if !hasCache { $0.cache = nil } })
+            let wire = try Wire(to: node.door.address)
+            try wire.send(VisitorGreeting.bytes(0))
+            try wire.secure(SecureEnd(node.client()))
+            for fields in ["", "Gwnode-Cache: 0123456789abcdef0000000000000000\r\n", "Gwnode-Cache: a\r\n"] {
+                #expect(try wire.get(fields: fields).status == 421)
+            }
+        }
+        #expect(backend.requests.isEmpty)
+    }
+}

@@ -4,8 +4,10 @@ import Testing
 
 @Suite struct LogTests {
     /// Standard error is a pipe that is full, and nobody reads it.
-    @Test(.timeLimit(.minutes(1))) func processEndsAlthoughNobodyReadsItsLog() async {
+    @Test func processEndsAlthoughNobodyReadsItsLog() async {
         await #expect(processExitsWith: .success) {
+            // Should it hang, a signal ends it.
+            alarm(60)
             var ends: [Int32] = [-1, -1]
             guard pipe(&ends) == 0 else { exit(2) }
             _ = fcntl(ends[1], F_SETFL, O_NONBLOCK)

@@ -104,7 +104,7 @@ struct RepairedSocketTests {
     @Test func aForsakenPeerIsNotTold() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         let descriptor = pair.takeServer()
-        RepairedSocket.forsake(descriptor.raw)
+        RepairedSocket.abandon(descriptor.raw)
         #expect(Socket.peerAddress(of: descriptor.raw) == nil, "another may have its numbers now")
         close(descriptor.take())
         var waiting = pollfd(fd: pair.client.raw, events: Int16(POLLIN), revents: 0)
@@ -117,7 +117,7 @@ struct RepairedSocketTests {
         let descriptor = pair.takeServer()
         let other = FileDescriptor(owning: dup(descriptor.raw))
         let captured = try RepairedSocket(capturing: descriptor)
-        captured.forsake()
+        captured.abandon()
         let restored = try RepairedSocket(restoring: captured.image).resume()
         try pair.client.send("still there?")
         #expect(try restored.receive(12) == "still there?")

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 extension ClusterState {
     mutating func apply(_ change: LoanChange) -> Outcome {

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// What the nodes agree on about the gateway: configuration, backends, members, who leads.
 ///
@@ -15,6 +16,7 @@ package struct ClusterState: Hashable, Sendable {
     package internal(set) var names = NamedBackends()
     package internal(set) var consumers = Consumers()
     package internal(set) var cachePurges = CachePurges()
+    package internal(set) var issuerKeys = IssuerKeys()
     package internal(set) var certificates = ManagedCertificates()
     package internal(set) var scaling = ScalingRecords()
     package internal(set) var leader: LeaderRecord?

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// A change to the replicated state. Stamps are the proposer's calendar time and decide nothing.
 package enum Command: Hashable, Sendable {
@@ -31,6 +32,7 @@ package enum Command: Hashable, Sendable {
     case changeConsumer(ConsumerChange)
     case purgeCache(CachePurgeChange)
     case changeCertificates(CertificateChange)
+    case changeIssuerKeys(IssuerKeysChange)
     /// From now on all members read what belongs to this level. It never falls.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)
 
@@ -187,16 +189,6 @@ package struct MemberRecord: Hashable, Sendable {
         self.raft = raft
         self.admin = admin
         self.version = version
-    }
-}
-
-extension String {
-    /// The longest beginning that fits, in whole scalars: a text for people must not make a command unreadable.
-    func cutOff(atBytes limit: Int) -> String {
-        if utf8.count <= limit { return self }
-        var end = utf8.index(startIndex, offsetBy: limit)
-        while end > startIndex, end.samePosition(in: unicodeScalars) == nil { end = utf8.index(before: end) }
-        return String(self[..<end])
     }
 }
 

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// What changes in the state when an operator begins another incarnation of the cluster from it.
 extension ReplicatedState {

@@ -1,3 +1,5 @@
+import Posix
+
 /// Everything that the nodes agree on: what the gateway serves and who serves it, and the keys beside it.
 package struct ReplicatedState: Hashable, Sendable {
     package var cluster = ClusterState()

@@ -66,12 +66,12 @@ package struct SnapshotArchive: Hashable, Sendable {
         }
         guard let end = Self.endOfHead(bytes) else { throw Fault("the file is damaged; use another copy") }
         let head: SealedText
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             head = try SealedText.decode(Array(bytes[..<end]), title: Self.title)
             cluster = try head.value("cluster")
             takenAt = try head.value("taken-at")
         } catch {
-            throw Fault("the file is damaged (expected \(error.expected)); use another copy")
+            throw Fault("the file is damaged (\(error.problem)); use another copy")
         }
         func number(_ key: String) throws(Fault) -> UInt64 {
             guard let text = try? head.value(key), let number = UInt64(text), number <= CodingLimit.largestNumber else {

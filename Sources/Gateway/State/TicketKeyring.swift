@@ -43,7 +43,7 @@ package struct TicketKeyring: Hashable, Sendable {
 }
 
 extension TicketKeyring.Entry: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         guard let key = TicketKey(bytes: try reader.readBytes("ticket key", limit: TicketKey.byteCount)) else {
             throw .invalid(what: "ticket key", offset: offset)
@@ -51,16 +51,16 @@ extension TicketKeyring.Entry: BinaryCodable {
         self.init(key: key, at: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(bytes: key.bytes)
         writer.write(at)
     }
 }
 
 extension TicketKeyring: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         entries = try reader.readList("ticket keys", limit: Limit.keys)
     }
 
-    func write(to writer: inout BinaryWriter) { writer.write(list: entries) }
+    package func write(to writer: inout BinaryWriter) { writer.write(list: entries) }
 }

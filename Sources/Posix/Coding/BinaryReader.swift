@@ -1,111 +1,84 @@
-/// Why bytes are not what they should be, and where.
-package enum DecodingFault: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Written by a newer version of gwnode.
-    case unknownVersion(UInt8)
-    case unknownLevel(UInt8)
-    case truncated(offset: Int)
-    case invalid(what: String, offset: Int)
-    case tooLong(what: String, limit: Int, offset: Int)
-    case trailingBytes(offset: Int)
-
-    package var description: String {
-        switch self {
-        case .unknownVersion(let version): "format version \(version) is unknown to this version of gwnode"
-        case .unknownLevel(let level): "feature level \(level) is unknown to this version of gwnode"
-        case .truncated(let offset): "ends too early, at byte \(offset)"
-        case .invalid(let what, let offset): "invalid \(what) at byte \(offset)"
-        case .tooLong(let what, let limit, let offset): "\(what) of more than \(limit) at byte \(offset)"
-        case .trailingBytes(let offset): "goes on after its end, at byte \(offset)"
-        }
-    }
-}
-
-/// A value with a binary form.
-protocol BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault)
-    func write(to writer: inout BinaryWriter)
-}
-
-/// Appends values to a byte array: integers little-endian, texts and lists after their 32-bit length.
-struct BinaryWriter {
-    private(set) var bytes: [UInt8] = []
-    /// For whom is written: what came later than this level is left out.
-    var level = FeatureLevel.released
-
-    init(reserving capacity: Int = 0) { bytes.reserveCapacity(capacity) }
-
-    mutating func write<Number: FixedWidthInteger>(_ number: Number) {
-        withUnsafeBytes(of: number.littleEndian) { bytes.append(contentsOf: $0) }
-    }
-
-    mutating func write(_ text: String) {
-        write(UInt32(text.utf8.count))
-        bytes.append(contentsOf: text.utf8)
-    }
-
-    mutating func write(bytes value: [UInt8]) {
-        write(UInt32(value.count))
-        bytes.append(contentsOf: value)
-    }
-
-    mutating func write(_ value: some BinaryCodable) { value.write(to: &self) }
-
-    mutating func write<Element>(list: some Collection<Element>, _ element: (inout BinaryWriter, Element) -> Void) {
-        write(UInt32(list.count))
-        for value in list { element(&self, value) }
-    }
-
-    mutating func write(list: some Collection<some BinaryCodable>) {
-        write(list: list) { writer, value in value.write(to: &writer) }
-    }
-
-    mutating func write(optional value: (some BinaryCodable)?) {
-        write(UInt8(value == nil ? 0 : 1))
-        if let value { write(value) }
-    }
-}
-
 /// Reads what `BinaryWriter` wrote; any other bytes give a `DecodingFault`, never a trap or a huge allocation.
-struct BinaryReader {
-    private let bytes: [UInt8]
-    private(set) var offset = 0
+package struct BinaryReader {
+    @usableFromInline let bytes: [UInt8]
+    /// Where the next read begins, counted from the start of the array.
+    package internal(set) var offset: Int
+    private let end: Int
     /// Of the program that wrote the bytes, as far as their version tells.
-    var level = FeatureLevel.released
+    package var level = FeatureLevel.released
 
-    init(_ bytes: [UInt8]) { self.bytes = bytes }
+    /// Reads `range` of `bytes`, all of them without one.
+    package init(_ bytes: [UInt8], in range: Range<Int>? = nil) {
+        self.bytes = bytes
+        offset = range?.lowerBound ?? 0
+        end = range?.upperBound ?? bytes.count
+        precondition(offset >= 0 && end <= bytes.count, "the range lies within the bytes")
+    }
 
-    mutating func read<Number: FixedWidthInteger>(_: Number.Type = Number.self) throws(DecodingFault) -> Number {
-        let size = MemoryLayout<Number>.size
-        guard bytes.count - offset >= size else { throw .truncated(offset: bytes.count) }
-        defer { offset += size }
+    package var remaining: Int { end - offset }
+    package var isAtEnd: Bool { remaining == 0 }
+
+    /// Where so many bytes begin, which are read with that.
+    @usableFromInline
+    mutating func take(_ count: Int) throws(DecodingFault) -> Int {
+        guard count <= remaining else { throw .truncated(offset: end) }
+        defer { offset += count }
+        return offset
+    }
+
+    @inlinable
+    package mutating func read<Number: FixedWidthInteger>(
+        _: Number.Type = Number.self
+    ) throws(DecodingFault) -> Number {
+        let start = try take(MemoryLayout<Number>.size)
         return bytes.withUnsafeBytes {
-            Number(littleEndian: $0.loadUnaligned(fromByteOffset: offset, as: Number.self))
+            Number(littleEndian: $0.loadUnaligned(fromByteOffset: start, as: Number.self))
         }
     }
 
-    mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(DecodingFault) -> Value {
+    /// A number up to `limit`, which `what` names in faults.
+    package mutating func read(upTo limit: UInt64, _ what: String) throws(DecodingFault) -> UInt64 {
+        let start = offset
+        let value = try read(UInt64.self)
+        guard value <= limit else { throw .unexpected(at: start, expected: "\(what) up to \(limit)") }
+        return value
+    }
+
+    package mutating func readFlag(_ what: String) throws(DecodingFault) -> Bool {
+        let value = try read(UInt8.self)
+        guard value <= 1 else { throw .invalid(what: what, offset: offset - 1) }
+        return value == 1
+    }
+
+    @inlinable
+    package mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(DecodingFault) -> Value {
         try Value(from: &self)
     }
 
     /// `what` names the text in faults; `limit` is in bytes.
-    mutating func readText(_ what: String, limit: Int) throws(DecodingFault) -> String {
+    package mutating func readText(_ what: String, limit: Int) throws(DecodingFault) -> String {
         let count = try readCount(what, limit: limit)
-        guard let text = String(validating: bytes[offset..<offset + count], as: UTF8.self) else {
-            throw .invalid(what: what, offset: offset)
+        let start = offset
+        guard let text = String(validating: bytes[start..<start + count], as: UTF8.self) else {
+            throw .invalid(what: what, offset: start)
         }
         offset += count
         return text
     }
 
     /// `what` names the bytes in faults.
-    mutating func readBytes(_ what: String, limit: Int) throws(DecodingFault) -> [UInt8] {
-        let count = try readCount(what, limit: limit)
-        defer { offset += count }
-        return Array(bytes[offset..<offset + count])
+    package mutating func readBytes(_ what: String, limit: Int) throws(DecodingFault) -> [UInt8] {
+        try readRaw(try readCount(what, limit: limit))
+    }
+
+    package mutating func readRaw(_ count: Int) throws(DecodingFault) -> [UInt8] {
+        let start = try take(count)
+        return Array(bytes[start..<start + count])
     }
 
     /// `limit` is in elements.
-    mutating func readList<Element>(
+    @inlinable
+    package mutating func readList<Element>(
         _ what: String, limit: Int, _ element: (inout BinaryReader) throws(DecodingFault) -> Element
     ) throws(DecodingFault) -> [Element] {
         let count = try readCount(what, limit: limit)
@@ -114,24 +87,21 @@ struct BinaryReader {
         return list
     }
 
-    mutating func readList<Element: BinaryCodable>(
+    @inlinable
+    package mutating func readList<Element: BinaryCodable>(
         of _: Element.Type = Element.self, _ what: String, limit: Int
     ) throws(DecodingFault) -> [Element] {
         try readList(what, limit: limit, Element.init(from:))
     }
 
-    mutating func readOptional<Value: BinaryCodable>(
+    @inlinable
+    package mutating func readOptional<Value: BinaryCodable>(
         of _: Value.Type = Value.self, _ what: String
     ) throws(DecodingFault) -> Value? {
-        let start = offset
-        switch try read(UInt8.self) {
-        case 0: return nil
-        case 1: return try read(Value.self)
-        case _: throw .invalid(what: what, offset: start)
-        }
+        try readFlag(what) ? try read(Value.self) : nil
     }
 
-    mutating func readWord<Word: RawRepresentable<String>>(
+    package mutating func readWord<Word: RawRepresentable<String>>(
         of _: Word.Type = Word.self, _ what: String
     ) throws(DecodingFault) -> Word {
         let start = offset
@@ -141,23 +111,22 @@ struct BinaryReader {
         return word
     }
 
-    mutating func expectVersion(_ version: UInt8) throws(DecodingFault) {
+    package mutating func expectVersion(_ version: UInt8) throws(DecodingFault) {
         let found = try read(UInt8.self)
         guard found == version else { throw .unknownVersion(found) }
     }
 
-    var isAtEnd: Bool { offset == bytes.count }
-
-    func finish() throws(DecodingFault) {
+    package func finish() throws(DecodingFault) {
         guard isAtEnd else { throw .trailingBytes(offset: offset) }
     }
 
     /// A length that both the limit and the rest of the bytes allow: an element takes at least one byte.
-    private mutating func readCount(_ what: String, limit: Int) throws(DecodingFault) -> Int {
+    @usableFromInline
+    mutating func readCount(_ what: String, limit: Int) throws(DecodingFault) -> Int {
         let start = offset
         let count = Int(try read(UInt32.self))
         guard count <= limit else { throw .tooLong(what: what, limit: limit, offset: start) }
-        guard count <= bytes.count - offset else { throw .truncated(offset: bytes.count) }
+        guard count <= remaining else { throw .truncated(offset: end) }
         return count
     }
 }

@@ -103,9 +103,9 @@ package final class RepairedSocket {
     }
 
     /// The connection ends here, for all who have a descriptor of it, and the peer is told nothing.
-    package func forsake() {
+    package func abandon() {
         guard let socket = descriptor.take() else { return }
-        Self.forsake(socket.raw)
+        Self.abandon(socket.raw)
     }
 
     /// What the kernel tells of a connection only under repair.
@@ -129,7 +129,7 @@ package final class RepairedSocket {
     }
 
     /// Ends a connection for all who have a descriptor of it, and tells the peer nothing.
-    package static func forsake(_ raw: Int32) {
+    package static func abandon(_ raw: Int32) {
         try? Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         Socket.abort(raw)
     }

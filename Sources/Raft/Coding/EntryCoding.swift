@@ -1,3 +1,5 @@
+import Posix
+
 /// The binary form of Raft's vocabulary, shared by the write-ahead log, snapshot files and the wire.
 ///
 /// What is read is bounded so that the arithmetic of the core can not overflow on numbers a peer made up.
@@ -12,131 +14,131 @@ package enum CodingLimit {
     package static let members = 64
 }
 
-extension ByteWriter {
-    package mutating func append(_ term: Term) { append(term.number) }
-    package mutating func append(_ index: LogIndex) { append(index.number) }
-    package mutating func append(_ node: NodeID) { append(node.number) }
+extension BinaryWriter {
+    package mutating func write(_ term: Term) { write(term.number) }
+    package mutating func write(_ index: LogIndex) { write(index.number) }
+    package mutating func write(_ node: NodeID) { write(node.number) }
 
     /// 0 stands for none: node ids begin at 1.
-    package mutating func append(_ node: NodeID?) { append(node?.number ?? 0) }
+    package mutating func write(_ node: NodeID?) { write(node?.number ?? 0) }
 
-    package mutating func append(_ position: LogPosition) {
-        append(position.term)
-        append(position.index)
+    package mutating func write(_ position: LogPosition) {
+        write(position.term)
+        write(position.index)
     }
 
-    package mutating func append(_ id: ProposalID) {
-        append(id.node)
-        append(id.boot)
-        append(id.sequence)
+    package mutating func write(_ id: ProposalID) {
+        write(id.node)
+        write(id.boot)
+        write(id.sequence)
     }
 
-    package mutating func append(_ state: HardState) {
-        append(state.term)
-        append(state.vote)
-        append(state.promised)
+    package mutating func write(_ state: HardState) {
+        write(state.term)
+        write(state.vote)
+        write(state.promised)
     }
 
-    package mutating func append(_ membership: Membership) {
-        append(members: membership.voters)
-        append(members: membership.outgoingVoters)
-        append(members: membership.learners)
-        append(members: membership.joining)
+    package mutating func write(_ membership: Membership) {
+        write(members: membership.voters)
+        write(members: membership.outgoingVoters)
+        write(members: membership.learners)
+        write(members: membership.joining)
     }
 
-    private mutating func append(members: [NodeID]) {
-        append(UInt8(members.count))
-        for member in members { append(member) }
+    private mutating func write(members: [NodeID]) {
+        write(UInt8(members.count))
+        for member in members { write(member) }
     }
 
-    package mutating func append(_ entry: Entry) {
-        append(entry.term)
-        append(entry.index)
+    package mutating func write(_ entry: Entry) {
+        write(entry.term)
+        write(entry.index)
         switch entry.payload {
         case .noop:
-            append(UInt8(0))
+            write(UInt8(0))
         case .command(let id, let bytes):
-            append(UInt8(1))
-            append(id)
-            append(lengthPrefixed: bytes)
+            write(UInt8(1))
+            write(id)
+            write(bytes: bytes)
         case .membership(let membership):
-            append(UInt8(2))
-            append(membership)
+            write(UInt8(2))
+            write(membership)
         }
     }
 }
 
-extension ByteReader {
-    package mutating func readTerm() throws(MalformedBytes) -> Term {
-        Term(try readUInt64(upTo: CodingLimit.largestTerm, "a term"))
+extension BinaryReader {
+    package mutating func readTerm() throws(DecodingFault) -> Term {
+        Term(try read(upTo: CodingLimit.largestTerm, "a term"))
     }
 
-    package mutating func readLogIndex() throws(MalformedBytes) -> LogIndex {
-        LogIndex(try readUInt64(upTo: CodingLimit.largestNumber, "a log index"))
+    package mutating func readLogIndex() throws(DecodingFault) -> LogIndex {
+        LogIndex(try read(upTo: CodingLimit.largestNumber, "a log index"))
     }
 
-    package mutating func readNodeID() throws(MalformedBytes) -> NodeID {
+    package mutating func readNodeID() throws(DecodingFault) -> NodeID {
         guard let node = try readOptionalNodeID() else {
-            throw MalformedBytes(at: offset - 8, expected: "a node id of 1 or more")
+            throw .unexpected(at: offset - 8, expected: "a node id of 1 or more")
         }
         return node
     }
 
-    package mutating func readOptionalNodeID() throws(MalformedBytes) -> NodeID? {
-        let number = try readUInt64(upTo: CodingLimit.largestNumber, "a node id")
+    package mutating func readOptionalNodeID() throws(DecodingFault) -> NodeID? {
+        let number = try read(upTo: CodingLimit.largestNumber, "a node id")
         return number == 0 ? nil : NodeID(number)
     }
 
-    package mutating func readLogPosition() throws(MalformedBytes) -> LogPosition {
+    package mutating func readLogPosition() throws(DecodingFault) -> LogPosition {
         LogPosition(term: try readTerm(), index: try readLogIndex())
     }
 
-    package mutating func readProposalID() throws(MalformedBytes) -> ProposalID {
-        ProposalID(node: try readNodeID(), boot: try readUInt64(), sequence: try readUInt64())
+    package mutating func readProposalID() throws(DecodingFault) -> ProposalID {
+        ProposalID(node: try readNodeID(), boot: try read(UInt64.self), sequence: try read(UInt64.self))
     }
 
-    package mutating func readHardState() throws(MalformedBytes) -> HardState {
+    package mutating func readHardState() throws(DecodingFault) -> HardState {
         HardState(term: try readTerm(), vote: try readOptionalNodeID(), promised: try readTerm())
     }
 
-    package mutating func readMembership() throws(MalformedBytes) -> Membership {
+    package mutating func readMembership() throws(DecodingFault) -> Membership {
         Membership(
             voters: try readMembers(), outgoingVoters: try readMembers(), learners: try readMembers(),
             joining: try readMembers())
     }
 
-    private mutating func readMembers() throws(MalformedBytes) -> [NodeID] {
+    private mutating func readMembers() throws(DecodingFault) -> [NodeID] {
         let start = offset
-        let count = Int(try readUInt8())
+        let count = Int(try read(UInt8.self))
         guard count <= CodingLimit.members else {
-            throw MalformedBytes(at: start, expected: "at most \(CodingLimit.members) members")
+            throw .unexpected(at: start, expected: "at most \(CodingLimit.members) members")
         }
         var members: [NodeID] = []
         for _ in 0..<count {
             let member = try readNodeID()
             if let last = members.last, last >= member {
-                throw MalformedBytes(at: offset - 8, expected: "members in ascending order")
+                throw .unexpected(at: offset - 8, expected: "members in ascending order")
             }
             members.append(member)
         }
         return members
     }
 
-    package mutating func readEntry() throws(MalformedBytes) -> Entry {
+    package mutating func readEntry() throws(DecodingFault) -> Entry {
         let term = try readTerm()
         let index = try readLogIndex()
-        guard index > .zero else { throw MalformedBytes(at: offset - 8, expected: "an entry index of 1 or more") }
-        switch try readUInt8() {
+        guard index > .zero else { throw .unexpected(at: offset - 8, expected: "an entry index of 1 or more") }
+        switch try read(UInt8.self) {
         case 0:
             return Entry(term: term, index: index, payload: .noop)
         case 1:
             let id = try readProposalID()
-            let bytes = try readLengthPrefixed(upTo: CodingLimit.commandBytes)
+            let bytes = try readBytes("command", limit: CodingLimit.commandBytes)
             return Entry(term: term, index: index, payload: .command(id, bytes))
         case 2:
             return Entry(term: term, index: index, payload: .membership(try readMembership()))
         default:
-            throw MalformedBytes(at: offset - 1, expected: "an entry kind from 0 to 2")
+            throw .unexpected(at: offset - 1, expected: "an entry kind from 0 to 2")
         }
     }
 }

@@ -44,7 +44,7 @@ extension Raft {
     /// Adopts `term`, which is the present or a newer one, and gives up any leadership or campaign.
     mutating func becomeFollower(in term: Term, of leader: NodeID?) {
         if leadership != nil || campaign != nil {
-            // A former leader's successor counts on it: see `Leadership.predecessor`.
+            // The next leader counts on it: see `Leadership.formerLeader`.
             if leadership != nil { borrowed = nil }
             leadership.map { failWaitingReads($0, leader: leader) }
             leadership = nil
@@ -157,12 +157,12 @@ extension Raft {
         }
     }
 
-    private mutating func becomeLeader(claimableFrom: Instant, after predecessor: NodeID?) {
+    private mutating func becomeLeader(claimableFrom: Instant, after formerLeader: NodeID?) {
         campaign = nil
         newestLed = term
         leader = id
         leadership = Leadership(
-            log: log, commit: commit, self: id, claimableFrom: claimableFrom, predecessor: predecessor, now: now)
+            log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
         appendAsLeader(.noop)
         leadership?.heartbeatWanted = true
     }

@@ -19,9 +19,11 @@ extension Raft {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
         guard leadership.handover == nil else { throw .alreadyUnderWay }
-        guard let heir = target ?? closestVoter, heir != id, membership.voters.contains(heir) else { throw .noTarget }
+        guard let nextLeader = target ?? closestVoter, nextLeader != id, membership.voters.contains(nextLeader) else {
+            throw .noTarget
+        }
         let deadline = self.now + timing.electionMaximum
-        self.leadership?.handover = Handover(target: heir, deadline: deadline)
+        self.leadership?.handover = Handover(target: nextLeader, deadline: deadline)
         continueHandover()
     }
 

@@ -15,7 +15,7 @@ struct Leadership: Hashable, Sendable {
     /// Until then an earlier leader's lease may last: nothing is committed, claimed or read.
     let claimableFrom: Instant
     /// Who led before, where it is known that nobody led in between: nothing that it used is used after `claimableFrom`.
-    let predecessor: NodeID?
+    let formerLeader: NodeID?
     /// Nothing was granted after that by earlier leaders, or a former process of this one.
     var inheritedFrom: Instant
     /// A former process of this node led in this term until it was replaced.
@@ -30,13 +30,13 @@ struct Leadership: Hashable, Sendable {
     /// In the order of their rounds.
     var waitingReads: [WaitingRead] = []
 
-    init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, predecessor: NodeID?, now: Instant) {
+    init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, formerLeader: NodeID?, now: Instant) {
         firstOfTerm = log.last.index.next
         peers = log.membership.everyone.filter { $0 != id }.map { Progress(id: $0, next: log.last.index.next) }
         heartbeatDue = now
         electedAt = now
         self.claimableFrom = claimableFrom
-        self.predecessor = predecessor
+        self.formerLeader = formerLeader
         inheritedFrom = claimableFrom
         uncommittedWeight = log.entries(commit.next, through: log.last.index).reduce(0) { $0 + $1.weight }
     }

@@ -114,7 +114,7 @@ extension Raft {
         guard let leading = continuation.leading else { return }
         leader = id
         var leadership = Leadership(
-            log: log, commit: commit, self: id, claimableFrom: leading.claimableFrom, predecessor: nil,
+            log: log, commit: commit, self: id, claimableFrom: leading.claimableFrom, formerLeader: nil,
             now: now)
         // The former process may have granted something until it ended.
         leadership.inheritedFrom = now

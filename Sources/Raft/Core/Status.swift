@@ -53,7 +53,7 @@ package struct Status: Hashable, Sendable {
     package var borrowed: Borrowed?
     package var lending: LendingStatus
     /// At a leader, to whom it would hand leadership.
-    package var heir: NodeID?
+    package var nextLeader: NodeID?
 
     /// Whether the committed membership has this node: a node that was removed learns it from this.
     package var isMember: Bool { committedMembership.contains(id) }
@@ -114,7 +114,7 @@ package struct LendingStatus: Hashable, Sendable {
     /// How long a grant lasts at the most, on any node's clock.
     package var grantGuard: Nanoseconds
     /// The former leader, which uses nothing of earlier terms after `Lease.claimableFrom`. Nil where that is not known.
-    package var predecessor: NodeID?
+    package var formerLeader: NodeID?
     /// This start of the process, as the leader knows it.
     package var boot: UInt64
 }
@@ -190,7 +190,7 @@ extension Raft {
             committedMembership: log.membership(at: commit), lease: lease,
             pauseEnd: longLeaseEnd,
             hasQuorum: leadership != nil ? hearsQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
-            lending: lendingStatus, heir: closestVoter)
+            lending: lendingStatus, nextLeader: closestVoter)
     }
 
     private var lendingStatus: LendingStatus {
@@ -200,6 +200,6 @@ extension Raft {
             inheritedUntil: leadership.map { $0.inheritedFrom + timing.leaseGuard } ?? .distantFuture,
             longInheritedUntil: leadership.map { $0.inheritedFrom + timing.pauseGuard } ?? .distantFuture,
             isContinued: leadership?.isContinued ?? false, grantGuard: timing.leaseGuard,
-            predecessor: leadership?.predecessor, boot: boot)
+            formerLeader: leadership?.formerLeader, boot: boot)
     }
 }

@@ -8,7 +8,7 @@ extension Raft {
 
     /// When this node campaigns if it hears nothing more.
     ///
-    /// Each heir of a known leader draws within a slot of its own, with as much free time after it as the slot is long:
+    /// Each candidate of a known leader draws within a slot of its own, with as much free time after it as the slot is long:
     /// they hear the same last heartbeat, so that equal ranges would let two of them split the votes now and then, which
     /// costs a whole timeout. The paper's range (section 5.2) is drawn from when nobody knows who led.
     mutating func drawElectionDeadline() -> Instant {
@@ -18,7 +18,7 @@ extension Raft {
         guard let leader = contact.leader, let place = place(after: leader) else {
             return shortest + Nanoseconds(random.next() % (range.count + 1))
         }
-        let slot = range.count / (2 * place.heirs - 1)
+        let slot = range.count / (2 * place.candidates - 1)
         return shortest + Nanoseconds(2 * place.rank * slot + random.next() % (slot + 1))
     }
 
@@ -35,7 +35,7 @@ extension Raft {
     }
 
     /// Among the voters that may follow `leader`: where this node stands, and how many there are. Spared ones come last.
-    private func place(after leader: NodeID) -> (rank: UInt64, heirs: UInt64)? {
+    private func place(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {
         let voters = membership.allVoters
         guard id != leader, voters.contains(id) else { return nil }
         func comesBefore(_ node: NodeID) -> Bool {

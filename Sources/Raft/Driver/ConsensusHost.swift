@@ -26,6 +26,9 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
     func received(info: [UInt8], from node: NodeID, at now: Instant)
     /// What another node sent to this one with `RaftNode.send(note:to:)`.
     func received(note: [UInt8], from node: NodeID)
+    /// Somebody has connected to the port of the node for something else than consensus, and nobody knows who it is: see
+    /// `VisitorGreeting`. The descriptor is the host's.
+    func received(visitor: Int32, _ word: UInt64)
 }
 
 /// A committed command that this program does not know.

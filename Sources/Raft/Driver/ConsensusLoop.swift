@@ -72,7 +72,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
             recovered: RecoveredState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 foundingMembership: options.founding),
-            continuing: options.heritage?.continuation, at: now)
+            continuing: options.passed?.continuation, at: now)
         do throws(SystemError) {
             let arrivals = try Mailbox<Arrival>(capacity: Self.arrivalCapacity)
             let resolver = try Resolver(lookUp: options.lookUp) { arrivals.post(.resolved($0)) }
@@ -292,6 +292,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
                 }
             case .info(let info, let sender): host.received(info: info, from: sender, at: now)
             case .note(let note, let sender): host.received(note: note, from: sender)
+            case .visitor(let descriptor, let word): host.received(visitor: descriptor, word)
             case .processGone(let node): raft.leaderProcessGone(node, at: now)
             case .removed: fail(.removed)
             case .met(let registry): submit(.peers(registry))

@@ -29,8 +29,8 @@ struct NodeResources: ~Copyable, Sendable {
             }
         }
         let lock = try translating(RaftNodeError.storage) { () throws(StorageError) in
-            guard let heritage = options.heritage else { return try DirectoryLock(directory: options.dataDirectory) }
-            return try DirectoryLock(inheriting: heritage.lock, directory: options.dataDirectory)
+            guard let passed = options.passed else { return try DirectoryLock(directory: options.dataDirectory) }
+            return try DirectoryLock(inheriting: passed.lock, directory: options.dataDirectory)
         }
         let owner = NodeStorage<FileSystem>.Owner(
             cluster: options.cluster, node: options.id, newIncarnation: UInt64.random(in: 1...UInt64.max),
@@ -47,12 +47,12 @@ struct NodeResources: ~Copyable, Sendable {
         let (starts, memory) = try translating(RaftNodeError.storage) { () throws(StorageError) in
             (
                 try StartHistory.begin(
-                    .random(in: 1...UInt64.max), isSucceeding: options.heritage != nil, in: options.dataDirectory, disk),
+                    .random(in: 1...UInt64.max), isSucceeding: options.passed != nil, in: options.dataDirectory, disk),
                 try PeerMemory.load(from: options.dataDirectory, disk)
             )
         }
         let listener = try translating(RaftNodeError.system) { () throws(SystemError) in
-            if let heritage = options.heritage { return FileDescriptor(owning: heritage.listener) }
+            if let passed = options.passed { return FileDescriptor(owning: passed.listener) }
             return try listen(on: options.listen)
         }
         guard let address = Socket.localAddress(of: listener.raw) else { throw .system(SystemError("getsockname")) }

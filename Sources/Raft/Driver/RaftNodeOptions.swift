@@ -21,7 +21,7 @@ package struct RaftNodeOptions: Sendable {
     package var limits = Limits()
     package var snapshot = SnapshotPolicy()
     /// Of the process whose place this one takes; nil for any other start.
-    package var heritage: RaftHeritage?
+    package var passed: PassedRaft?
 
     package init(
         cluster: String, id: NodeID, listen: SocketAddress, dataDirectory: String, founding: Membership,
@@ -37,7 +37,7 @@ package struct RaftNodeOptions: Sendable {
 }
 
 /// What one process of a node leaves to the next one. The descriptors are the taker's.
-package struct RaftHeritage: Sendable {
+package struct PassedRaft: Sendable {
     /// Of the data directory's lock, held.
     package var lock: Int32
     /// On which the peers connect.

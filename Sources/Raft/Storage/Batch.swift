@@ -1,4 +1,5 @@
 import Glibc
+import Posix
 
 /// The frame of the write-ahead log: the records of one sync, written in one piece at an offset that is a multiple
 /// of 8.
@@ -32,26 +33,26 @@ enum Batch {
     static func encode(
         _ records: ArraySlice<LogRecord>, sequence: UInt64, key: UInt32, at offset: Int
     ) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.append(magic)
-        writer.append(UInt32(0))
-        writer.append(sequence)
-        writer.append(UInt32(records.count))
-        writer.append(UInt32(0))
-        writer.append(UInt32(0))
+        var writer = BinaryWriter()
+        writer.write(magic)
+        writer.write(UInt32(0))
+        writer.write(sequence)
+        writer.write(UInt32(records.count))
+        writer.write(UInt32(0))
+        writer.write(UInt32(0))
         for record in records {
             let start = writer.count
-            writer.append(UInt32(0))
-            writer.append(UInt32(0))
-            writer.append(record)
+            writer.write(UInt32(0))
+            writer.write(UInt32(0))
+            writer.write(record)
             let body = start + recordOverhead..<writer.count
             writer.patch(UInt32(body.count), at: start)
             writer.patch(Checksum.of(writer.bytes, in: body, seed: key), at: start + 4)
         }
         let payload = writer.count - headerSize
         writer.patch(UInt32(payload), at: 4)
-        writer.append(raw: repeatElement(0, count: totalSize(payload: payload) - trailerSize - writer.count))
-        writer.append(trailer)
+        writer.write(raw: repeatElement(0, count: totalSize(payload: payload) - trailerSize - writer.count))
+        writer.write(trailer)
         let blank = blankSectors(writer.bytes, in: 0..<writer.count, movedBy: offset)
         writer.patch(UInt32(blank), at: headerSize - 8)
         writer.patch(Checksum.of(writer.bytes, in: 0..<headerSize - 4, seed: key), at: headerSize - 4)
@@ -64,13 +65,13 @@ enum Batch {
         case blank
         /// What a write leaves when the machine stops before its end: zeros in the place of some of its bytes.
         case torn
-        case damaged(MalformedBytes)
+        case damaged(DecodingFault)
     }
 
     /// Reads the batch at `start` of a segment's bytes; `sequence` is the number it has to have.
     static func read(_ bytes: [UInt8], at start: Int, sequence: UInt64, key: UInt32) -> Reading {
         let header: Header
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             header = try Header.read(bytes, at: start, key: key)
         } catch {
             guard let last = lastWritten(bytes, from: start) else { return .blank }
@@ -80,10 +81,10 @@ enum Batch {
             return .damaged(error)
         }
         guard header.sequence == sequence else {
-            return .damaged(MalformedBytes(at: start + 8, expected: "batch \(sequence), not \(header.sequence)"))
+            return .damaged(.unexpected(at: start + 8, expected: "batch \(sequence), not \(header.sequence)"))
         }
         let end = start + totalSize(payload: header.payload)
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             return .batch(try records(bytes, header, at: start, end: end, key: key), end: end)
         } catch {
             let lacksEnd = bytes[end - 1] == 0
@@ -99,21 +100,21 @@ enum Batch {
         var count: Int
         var blankSectors: Int
 
-        static func read(_ bytes: [UInt8], at start: Int, key: UInt32) throws(MalformedBytes) -> Header {
-            var reader = ByteReader(bytes, in: start..<bytes.count)
-            guard try reader.readUInt32() == magic else {
-                throw MalformedBytes(at: start, expected: "the start of a batch")
+        static func read(_ bytes: [UInt8], at start: Int, key: UInt32) throws(DecodingFault) -> Header {
+            var reader = BinaryReader(bytes, in: start..<bytes.count)
+            guard try reader.read(UInt32.self) == magic else {
+                throw .unexpected(at: start, expected: "the start of a batch")
             }
-            let payload = Int(try reader.readUInt32())
-            let sequence = try reader.readUInt64()
-            let count = Int(try reader.readUInt32())
-            let blankSectors = Int(try reader.readUInt32())
+            let payload = Int(try reader.read(UInt32.self))
+            let sequence = try reader.read(UInt64.self)
+            let count = Int(try reader.read(UInt32.self))
+            let blankSectors = Int(try reader.read(UInt32.self))
             let covered = start..<reader.offset
-            guard try reader.readUInt32() == Checksum.of(bytes, in: covered, seed: key) else {
-                throw MalformedBytes(at: covered.upperBound, expected: "the checksum of the batch header")
+            guard try reader.read(UInt32.self) == Checksum.of(bytes, in: covered, seed: key) else {
+                throw .unexpected(at: covered.upperBound, expected: "the checksum of the batch header")
             }
             guard totalSize(payload: payload) <= bytes.count - start else {
-                throw MalformedBytes(at: start + 4, expected: "a batch that ends within the segment")
+                throw .unexpected(at: start + 4, expected: "a batch that ends within the segment")
             }
             return Header(payload: payload, sequence: sequence, count: count, blankSectors: blankSectors)
         }
@@ -125,28 +126,28 @@ enum Batch {
 
     private static func records(
         _ bytes: [UInt8], _ header: Header, at start: Int, end: Int, key: UInt32
-    ) throws(MalformedBytes) -> [LogRecord] {
-        var reader = ByteReader(bytes, in: start + headerSize..<start + headerSize + header.payload)
+    ) throws(DecodingFault) -> [LogRecord] {
+        var reader = BinaryReader(bytes, in: start + headerSize..<start + headerSize + header.payload)
         var records: [LogRecord] = []
         for _ in 0..<header.count {
-            let length = Int(try reader.readUInt32())
-            let checksum = try reader.readUInt32()
+            let length = Int(try reader.read(UInt32.self))
+            let checksum = try reader.read(UInt32.self)
             let body = reader.offset
             guard length <= reader.remaining else {
-                throw MalformedBytes(at: body - recordOverhead, expected: "a record that ends within its batch")
+                throw .unexpected(at: body - recordOverhead, expected: "a record that ends within its batch")
             }
             guard checksum == Checksum.of(bytes, in: body..<body + length, seed: key) else {
-                throw MalformedBytes(at: body, expected: "a record with the checksum it was written with")
+                throw .unexpected(at: body, expected: "a record with the checksum it was written with")
             }
-            var inner = ByteReader(bytes, in: body..<body + length)
+            var inner = BinaryReader(bytes, in: body..<body + length)
             records.append(try inner.readLogRecord())
-            try inner.expectEnd()
+            try inner.finish()
             _ = try reader.readRaw(length)
         }
-        try reader.expectEnd()
-        var closing = ByteReader(bytes, in: end - trailerSize..<end)
-        guard try closing.readUInt32() == trailer else {
-            throw MalformedBytes(at: end - trailerSize, expected: "the trailer of the batch")
+        try reader.finish()
+        var closing = BinaryReader(bytes, in: end - trailerSize..<end)
+        guard try closing.read(UInt32.self) == trailer else {
+            throw .unexpected(at: end - trailerSize, expected: "the trailer of the batch")
         }
         return records
     }

@@ -1,3 +1,5 @@
+import Posix
+
 /// What the write-ahead log holds, in the order in which it was written.
 package enum LogRecord: Hashable, Sendable {
     case hardState(HardState)
@@ -24,29 +26,29 @@ extension LogRecord {
     }
 }
 
-extension ByteWriter {
-    package mutating func append(_ record: LogRecord) {
+extension BinaryWriter {
+    package mutating func write(_ record: LogRecord) {
         switch record {
         case .hardState(let state):
-            append(UInt8(1))
-            append(state)
+            write(UInt8(1))
+            write(state)
         case .entry(let entry):
-            append(UInt8(2))
-            append(entry)
+            write(UInt8(2))
+            write(entry)
         case .reset(let position):
-            append(UInt8(3))
-            append(position)
+            write(UInt8(3))
+            write(position)
         }
     }
 }
 
-extension ByteReader {
-    package mutating func readLogRecord() throws(MalformedBytes) -> LogRecord {
-        switch try readUInt8() {
+extension BinaryReader {
+    package mutating func readLogRecord() throws(DecodingFault) -> LogRecord {
+        switch try read(UInt8.self) {
         case 1: return .hardState(try readHardState())
         case 2: return .entry(try readEntry())
         case 3: return .reset(try readLogPosition())
-        default: throw MalformedBytes(at: offset - 1, expected: "a record kind from 1 to 3")
+        default: throw .unexpected(at: offset - 1, expected: "a record kind from 1 to 3")
         }
     }
 }

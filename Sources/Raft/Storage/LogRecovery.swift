@@ -32,18 +32,18 @@ struct LogRecovery {
         let file = path(number)
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try disk.contents(of: file) } catch { throw .system(error) }
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             try join(try SegmentHeader.decode(bytes), number: number)
             try readBatches(bytes)
         } catch {
-            throw .damaged(file: file, offset: error.offset, problem: "expected \(error.expected)")
+            throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
     }
 
     /// Checks that a segment follows on the one before, and that nothing is missing at the end of that one.
-    private mutating func join(_ header: SegmentHeader, number: UInt64) throws(MalformedBytes) {
+    private mutating func join(_ header: SegmentHeader, number: UInt64) throws(DecodingFault) {
         guard header.incarnation == incarnation, header.number == number else {
-            throw MalformedBytes(at: 12, expected: "segment \(number) of this data directory")
+            throw .unexpected(at: 12, expected: "segment \(number) of this data directory")
         }
         guard let previous = segments.last else {
             nextSequence = header.firstSequence
@@ -51,11 +51,11 @@ struct LogRecovery {
             return
         }
         guard number == previous.number + 1 else {
-            throw MalformedBytes(
+            throw .unexpected(
                 at: 12, expected: "\(path(previous.number + 1)) before it, which is missing")
         }
         guard header.previousEnd == UInt64(end), header.firstSequence == nextSequence else {
-            throw MalformedBytes(
+            throw .unexpected(
                 at: 28,
                 expected: "that \(path(previous.number)), which can be read up to byte \(end), went on to byte "
                     + "\(header.previousEnd)")
@@ -63,7 +63,7 @@ struct LogRecovery {
         segments.append(Segment(number: number, reach: .zero))
     }
 
-    private mutating func readBatches(_ bytes: [UInt8]) throws(MalformedBytes) {
+    private mutating func readBatches(_ bytes: [UInt8]) throws(DecodingFault) {
         capacity = bytes.count
         end = SegmentHeader.size
         isTorn = false
@@ -79,7 +79,7 @@ struct LogRecovery {
             case .batch(let records, let next):
                 for record in records {
                     do throws(ReplayError) { try replay.add(record) } catch {
-                        throw MalformedBytes(at: end, expected: error.expected)
+                        throw .unexpected(at: end, expected: error.expected)
                     }
                     segments[segments.count - 1].reach = max(segments[segments.count - 1].reach, record.reach)
                 }

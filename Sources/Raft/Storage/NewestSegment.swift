@@ -17,21 +17,21 @@ struct NewestSegment {
 
     static func load<D: Disk>(from directory: String, _ disk: D) throws(StorageError) -> NewestSegment {
         let path = "\(directory)/\(fileName)"
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             let text = try SealedText.decode(try contents(of: path, disk), title: title)
             guard let number = UInt64(try text.value("segment")) else {
-                throw MalformedBytes(at: 0, expected: "the number of a segment")
+                throw .unexpected(at: 0, expected: "the number of a segment")
             }
             return NewestSegment(number: number)
         } catch {
-            throw .damaged(file: path, offset: error.offset, problem: "expected \(error.expected)")
+            throw .damaged(file: path, offset: error.offset, problem: error.problem)
         }
     }
 
     /// Nothing where the file is missing, which is no valid text.
-    private static func contents<D: Disk>(of path: String, _ disk: D) throws(MalformedBytes) -> [UInt8] {
+    private static func contents<D: Disk>(of path: String, _ disk: D) throws(DecodingFault) -> [UInt8] {
         do throws(SystemError) { return try disk.contents(of: path) } catch {
-            throw MalformedBytes(at: 0, expected: "a file that can be read, not: \(error)")
+            throw .unexpected(at: 0, expected: "a file that can be read, not: \(error)")
         }
     }
 }

@@ -27,12 +27,12 @@ package struct NodeIdentity: Hashable, Sendable {
         ).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> NodeIdentity {
+    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> NodeIdentity {
         let text = try SealedText.decode(bytes, title: title)
         guard let node = UInt64(try text.value("node")), node > 0,
             let incarnation = UInt64(try text.value("incarnation"), radix: 16)
         else {
-            throw MalformedBytes(at: 0, expected: "a node number and an incarnation in hexadecimal digits")
+            throw .unexpected(at: 0, expected: "a node number and an incarnation in hexadecimal digits")
         }
         return NodeIdentity(
             cluster: try text.value("cluster"), node: NodeID(node), incarnation: incarnation,

@@ -181,9 +181,9 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
             return try newIdentity(directory, disk, owner)
         }
         let identity: NodeIdentity
-        do throws(MalformedBytes) { identity = try NodeIdentity.decode(bytes) } catch {
+        do throws(DecodingFault) { identity = try NodeIdentity.decode(bytes) } catch {
             let file = "\(directory)/\(NodeIdentity.fileName)"
-            throw .damaged(file: file, offset: error.offset, problem: "expected \(error.expected)")
+            throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
         guard identity.cluster == owner.cluster, identity.node == owner.node else {
             throw .mismatch(
@@ -234,9 +234,9 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     private static func peers(_ directory: String, _ disk: D) throws(StorageError) -> PeerRegistry {
         guard let bytes = try contents(of: PeerRegistry.fileName, in: directory, disk) else { return PeerRegistry() }
-        do throws(MalformedBytes) { return try PeerRegistry.decode(bytes) } catch {
+        do throws(DecodingFault) { return try PeerRegistry.decode(bytes) } catch {
             let file = "\(directory)/\(PeerRegistry.fileName)"
-            throw .damaged(file: file, offset: error.offset, problem: "expected \(error.expected)")
+            throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
     }
 

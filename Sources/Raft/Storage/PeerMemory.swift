@@ -53,12 +53,12 @@ package struct PeerMemory: Hashable, Sendable {
         return SealedText(title: Self.title, lines: lines).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> PeerMemory {
+    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> PeerMemory {
         var memory = PeerMemory()
         for line in try SealedText.decode(bytes, title: title).lines {
             let fields = line.value.split(separator: " ").compactMap { UInt64($0, radix: 16) }
             guard let node = UInt64(line.key), node > 0, fields.count == 4 else {
-                throw MalformedBytes(at: 0, expected: "a node number and four numbers in hexadecimal digits")
+                throw .unexpected(at: 0, expected: "a node number and four numbers in hexadecimal digits")
             }
             memory.nodes[NodeID(node)] = Entry(
                 incarnation: fields[0], start: .init(number: fields[1], mark: fields[2]), held: LogIndex(fields[3]))
@@ -73,9 +73,9 @@ package struct PeerMemory: Hashable, Sendable {
             guard try disk.names(in: directory).contains(fileName) else { return PeerMemory() }
             bytes = try disk.contents(of: "\(directory)/\(fileName)")
         } catch { throw .system(error) }
-        do throws(MalformedBytes) { return try decode(bytes) } catch {
+        do throws(DecodingFault) { return try decode(bytes) } catch {
             throw .damaged(
-                file: "\(directory)/\(fileName)", offset: error.offset, problem: "expected \(error.expected)")
+                file: "\(directory)/\(fileName)", offset: error.offset, problem: error.problem)
         }
     }
 }

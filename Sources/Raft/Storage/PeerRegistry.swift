@@ -42,18 +42,18 @@ package struct PeerRegistry: Hashable, Sendable {
         ).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> PeerRegistry {
+    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> PeerRegistry {
         var registry = PeerRegistry()
         for line in try SealedText.decode(bytes, title: title).lines {
             if line.key == clusterKey {
                 guard let cluster = ClusterIncarnation(line.value) else {
-                    throw MalformedBytes(at: 0, expected: "an incarnation of the cluster in hexadecimal digits")
+                    throw .unexpected(at: 0, expected: "an incarnation of the cluster in hexadecimal digits")
                 }
                 registry.cluster = cluster
                 continue
             }
             guard let node = UInt64(line.key), node > 0, let incarnation = UInt64(line.value, radix: 16) else {
-                throw MalformedBytes(at: 0, expected: "a node number and an incarnation in hexadecimal digits")
+                throw .unexpected(at: 0, expected: "a node number and an incarnation in hexadecimal digits")
             }
             registry.incarnations[NodeID(node)] = incarnation
         }

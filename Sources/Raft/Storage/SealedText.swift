@@ -1,3 +1,5 @@
+import Posix
+
 /// A small file that people can read and that notices when a byte of it changed: a title, lines of `key value`, and a
 /// last line with the checksum of all before.
 package struct SealedText: Hashable, Sendable {
@@ -24,23 +26,23 @@ package struct SealedText: Hashable, Sendable {
         return body + Array("checksum \(Self.checksum(of: body))\n".utf8)
     }
 
-    package static func decode(_ bytes: [UInt8], title: String) throws(MalformedBytes) -> SealedText {
+    package static func decode(_ bytes: [UInt8], title: String) throws(DecodingFault) -> SealedText {
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw MalformedBytes(at: 0, expected: "UTF-8 text")
+            throw .unexpected(at: 0, expected: "UTF-8 text")
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.count >= 3, lines.removeLast().isEmpty, lines[0] == title else {
-            throw MalformedBytes(at: 0, expected: "the line '\(title)' and more lines after it")
+            throw .unexpected(at: 0, expected: "the line '\(title)' and more lines after it")
         }
         let last = lines.removeLast()
         let body = bytes.count - last.utf8.count - 1
         guard last == "checksum \(checksum(of: Array(bytes[..<body])))" else {
-            throw MalformedBytes(at: body, expected: "the checksum of the lines before")
+            throw .unexpected(at: body, expected: "the checksum of the lines before")
         }
         var result = SealedText(title: title, lines: [])
         for line in lines.dropFirst() {
             guard let space = line.firstIndex(of: " ") else {
-                throw MalformedBytes(at: 0, expected: "'key value', not '\(line)'")
+                throw .unexpected(at: 0, expected: "'key value', not '\(line)'")
             }
             let value = String(line[line.index(after: space)...])
             result.lines.append(Line(key: String(line[..<space]), value: value))
@@ -48,9 +50,9 @@ package struct SealedText: Hashable, Sendable {
         return result
     }
 
-    package func value(_ key: String) throws(MalformedBytes) -> String {
+    package func value(_ key: String) throws(DecodingFault) -> String {
         guard let line = lines.first(where: { $0.key == key }) else {
-            throw MalformedBytes(at: 0, expected: "a line '\(key)'")
+            throw .unexpected(at: 0, expected: "a line '\(key)'")
         }
         return line.value
     }

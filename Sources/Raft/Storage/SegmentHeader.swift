@@ -1,3 +1,5 @@
+import Posix
+
 /// The first bytes of a segment file of the write-ahead log.
 ///
 /// A segment gets its name only after its header is durable, so a header that does not check is damage, never a
@@ -17,32 +19,32 @@ struct SegmentHeader: Hashable, Sendable {
     var firstSequence: UInt64
 
     func encoded() -> [UInt8] {
-        var writer = ByteWriter(reserving: Self.size)
-        writer.append(Self.magic)
-        writer.append(Self.version)
-        writer.append(number)
-        writer.append(incarnation)
-        writer.append(previousEnd)
-        writer.append(firstSequence)
-        writer.append(Checksum.of(writer.bytes))
+        var writer = BinaryWriter(reserving: Self.size)
+        writer.write(Self.magic)
+        writer.write(Self.version)
+        writer.write(number)
+        writer.write(incarnation)
+        writer.write(previousEnd)
+        writer.write(firstSequence)
+        writer.write(Checksum.of(writer.bytes))
         return writer.bytes
     }
 
-    static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> SegmentHeader {
-        var reader = ByteReader(bytes)
-        guard try reader.readUInt64() == magic else {
-            throw MalformedBytes(at: 0, expected: "the magic number of a gwnode log segment")
+    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> SegmentHeader {
+        var reader = BinaryReader(bytes)
+        guard try reader.read(UInt64.self) == magic else {
+            throw .unexpected(at: 0, expected: "the magic number of a gwnode log segment")
         }
-        let version = try reader.readUInt32()
+        let version = try reader.read(UInt32.self)
         let header = SegmentHeader(
-            number: try reader.readUInt64(), incarnation: try reader.readUInt64(),
-            previousEnd: try reader.readUInt64(), firstSequence: try reader.readUInt64())
+            number: try reader.read(UInt64.self), incarnation: try reader.read(UInt64.self),
+            previousEnd: try reader.read(UInt64.self), firstSequence: try reader.read(UInt64.self))
         let covered = reader.offset
-        guard try reader.readUInt32() == Checksum.of(bytes, in: 0..<covered) else {
-            throw MalformedBytes(at: covered, expected: "the checksum of the segment header")
+        guard try reader.read(UInt32.self) == Checksum.of(bytes, in: 0..<covered) else {
+            throw .unexpected(at: covered, expected: "the checksum of the segment header")
         }
         guard version == Self.version else {
-            throw MalformedBytes(at: 8, expected: "log format \(Self.version), not \(version)")
+            throw .unexpected(at: 8, expected: "log format \(Self.version), not \(version)")
         }
         return header
     }

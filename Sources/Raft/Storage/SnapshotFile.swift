@@ -1,3 +1,5 @@
+import Posix
+
 /// The binary form of a snapshot on disk:
 ///
 ///     magic 8 · version 4 · data directory 8 · index 8 · term 8 · membership · state length 8 · state checksum 4 ·
@@ -7,48 +9,48 @@ enum SnapshotFile {
     private static let version: UInt32 = 1
 
     static func encode(_ snapshot: Snapshot, incarnation: UInt64) -> [UInt8] {
-        var writer = ByteWriter(reserving: snapshot.state.count + 256)
-        writer.append(magic)
-        writer.append(version)
-        writer.append(incarnation)
-        writer.append(snapshot.index)
-        writer.append(snapshot.term)
-        writer.append(snapshot.membership)
-        writer.append(UInt64(snapshot.state.count))
-        writer.append(Checksum.of(snapshot.state))
-        writer.append(Checksum.of(writer.bytes))
-        writer.append(raw: snapshot.state)
+        var writer = BinaryWriter(reserving: snapshot.state.count + 256)
+        writer.write(magic)
+        writer.write(version)
+        writer.write(incarnation)
+        writer.write(snapshot.index)
+        writer.write(snapshot.term)
+        writer.write(snapshot.membership)
+        writer.write(UInt64(snapshot.state.count))
+        writer.write(Checksum.of(snapshot.state))
+        writer.write(Checksum.of(writer.bytes))
+        writer.write(raw: snapshot.state)
         return writer.bytes
     }
 
-    static func decode(_ bytes: [UInt8], incarnation: UInt64) throws(MalformedBytes) -> Snapshot {
-        var reader = ByteReader(bytes)
-        guard try reader.readUInt64() == magic else {
-            throw MalformedBytes(at: 0, expected: "the magic number of a gwnode snapshot")
+    static func decode(_ bytes: [UInt8], incarnation: UInt64) throws(DecodingFault) -> Snapshot {
+        var reader = BinaryReader(bytes)
+        guard try reader.read(UInt64.self) == magic else {
+            throw .unexpected(at: 0, expected: "the magic number of a gwnode snapshot")
         }
-        let version = try reader.readUInt32()
-        let owner = try reader.readUInt64()
+        let version = try reader.read(UInt32.self)
+        let owner = try reader.read(UInt64.self)
         var snapshot = Snapshot(
             index: try reader.readLogIndex(), term: try reader.readTerm(), membership: try reader.readMembership(),
             state: [])
-        let count = try reader.readUInt64()
-        let checksum = try reader.readUInt32()
+        let count = try reader.read(UInt64.self)
+        let checksum = try reader.read(UInt32.self)
         let covered = reader.offset
-        guard try reader.readUInt32() == Checksum.of(bytes, in: 0..<covered) else {
-            throw MalformedBytes(at: covered, expected: "the checksum of the snapshot header")
+        guard try reader.read(UInt32.self) == Checksum.of(bytes, in: 0..<covered) else {
+            throw .unexpected(at: covered, expected: "the checksum of the snapshot header")
         }
         guard version == Self.version else {
-            throw MalformedBytes(at: 8, expected: "snapshot format \(Self.version), not \(version)")
+            throw .unexpected(at: 8, expected: "snapshot format \(Self.version), not \(version)")
         }
         guard owner == incarnation else {
-            throw MalformedBytes(at: 12, expected: "a snapshot of this data directory")
+            throw .unexpected(at: 12, expected: "a snapshot of this data directory")
         }
         guard count == UInt64(reader.remaining) else {
-            throw MalformedBytes(at: covered - 12, expected: "\(count) bytes of state, not \(reader.remaining)")
+            throw .unexpected(at: covered - 12, expected: "\(count) bytes of state, not \(reader.remaining)")
         }
         let start = reader.offset
         guard checksum == Checksum.of(bytes, in: start..<bytes.count) else {
-            throw MalformedBytes(at: start, expected: "a state with the checksum it was written with")
+            throw .unexpected(at: start, expected: "a state with the checksum it was written with")
         }
         snapshot.state = try reader.readRaw(reader.remaining)
         return snapshot

@@ -27,14 +27,14 @@ package struct SnapshotStore<D: Disk>: Sendable {
         let path = "\(directory)/\(SnapshotFile.name(newest))"
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try disk.contents(of: path) } catch { throw .system(error) }
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             let snapshot = try SnapshotFile.decode(bytes, incarnation: incarnation)
             guard snapshot.index == newest else {
-                throw MalformedBytes(at: 20, expected: "index \(newest), as the file's name says")
+                throw .unexpected(at: 20, expected: "index \(newest), as the file's name says")
             }
             return snapshot
         } catch {
-            throw .damaged(file: path, offset: error.offset, problem: "expected \(error.expected)")
+            throw .damaged(file: path, offset: error.offset, problem: error.problem)
         }
     }
 

@@ -1,3 +1,5 @@
+import Posix
+
 /// What a node says first on each connection that it dialled: from which starts and up to where its data goes on. It travels
 /// as a note, which programs that do not know it leave unread.
 package struct StartClaim: Hashable, Sendable {
@@ -15,28 +17,28 @@ package struct StartClaim: Hashable, Sendable {
     }
 
     package func encoded() -> [UInt8] {
-        var writer = ByteWriter()
-        writer.append(Self.kind)
-        writer.append(Self.version)
-        writer.append(last)
-        writer.append(history.count)
-        writer.append(UInt32(history.marks.count))
-        for mark in history.marks { writer.append(mark) }
+        var writer = BinaryWriter()
+        writer.write(Self.kind)
+        writer.write(Self.version)
+        writer.write(last)
+        writer.write(history.count)
+        writer.write(UInt32(history.marks.count))
+        for mark in history.marks { writer.write(mark) }
         return writer.bytes
     }
 
     /// Nil for any other note.
-    package init?(_ note: [UInt8]) throws(MalformedBytes) {
+    package init?(_ note: [UInt8]) throws(DecodingFault) {
         guard note.first == Self.kind, note.dropFirst().first == Self.version else { return nil }
-        var reader = ByteReader(note, in: 2..<note.count)
+        var reader = BinaryReader(note, in: 2..<note.count)
         last = try reader.readLogIndex()
-        let count = try reader.readUInt64()
-        let kept = Int(try reader.readUInt32())
+        let count = try reader.read(UInt64.self)
+        let kept = Int(try reader.read(UInt32.self))
         guard kept <= StartHistory.limit, UInt64(kept) <= count else {
-            throw MalformedBytes(at: reader.offset - 4, expected: "at most \(StartHistory.limit) marks")
+            throw .unexpected(at: reader.offset - 4, expected: "at most \(StartHistory.limit) marks")
         }
         var marks: [UInt64] = []
-        for _ in 0..<kept { marks.append(try reader.readUInt64()) }
+        for _ in 0..<kept { marks.append(try reader.read(UInt64.self)) }
         // A later version may say more.
         history = StartHistory(marks: marks, count: count)
     }

@@ -67,9 +67,9 @@ package struct StartHistory: Hashable, Sendable {
             guard try disk.names(in: directory).contains(fileName) else { return StartHistory() }
             bytes = try disk.contents(of: "\(directory)/\(fileName)")
         } catch { throw .system(error) }
-        do throws(MalformedBytes) { return try decode(bytes) } catch {
+        do throws(DecodingFault) { return try decode(bytes) } catch {
             throw .damaged(
-                file: "\(directory)/\(fileName)", offset: error.offset, problem: "expected \(error.expected)")
+                file: "\(directory)/\(fileName)", offset: error.offset, problem: error.problem)
         }
     }
 
@@ -78,20 +78,20 @@ package struct StartHistory: Hashable, Sendable {
         return SealedText(title: Self.title, lines: [.init(key: Self.countKey, value: String(count))] + lines).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> StartHistory {
+    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> StartHistory {
         let text = try SealedText.decode(bytes, title: title)
         guard let count = UInt64(try text.value(countKey)) else {
-            throw MalformedBytes(at: 0, expected: "the number of starts")
+            throw .unexpected(at: 0, expected: "the number of starts")
         }
         var marks: [UInt64] = []
         for line in text.lines where line.key == markKey {
             guard let mark = UInt64(line.value, radix: 16) else {
-                throw MalformedBytes(at: 0, expected: "a mark in hexadecimal digits")
+                throw .unexpected(at: 0, expected: "a mark in hexadecimal digits")
             }
             marks.append(mark)
         }
         guard marks.count <= limit, UInt64(marks.count) <= count else {
-            throw MalformedBytes(at: 0, expected: "at most \(limit) marks, and no more than starts")
+            throw .unexpected(at: 0, expected: "at most \(limit) marks, and no more than starts")
         }
         return StartHistory(marks: marks, count: count)
     }

@@ -34,6 +34,8 @@ final class Connection {
     private let session: TLSSession?
     /// When it was last received on before it was known who it is; see `Transport.stepsOfStrangers`.
     var lastStep: UInt64 = 0
+    /// What came first is for consensus.
+    var isLookedAt = false
     /// The transport has let go of it.
     var isForgotten = false
     /// Whether the poller waits for room to send.

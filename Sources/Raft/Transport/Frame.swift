@@ -1,3 +1,5 @@
+import Posix
+
 /// The outer form of everything on a connection between nodes: body length 4 · CRC32C of the body 4 · body.
 /// The body's first byte is its kind.
 package enum Frame {
@@ -9,9 +11,9 @@ package enum Frame {
     /// The largest body before that.
     package static let greetingLimit = 1 << 10
 
-    package static func wrap(_ body: (inout ByteWriter) -> Void) -> [UInt8] {
-        var writer = ByteWriter(reserving: usualSize)
-        writer.append(UInt64(0))
+    package static func wrap(_ body: (inout BinaryWriter) -> Void) -> [UInt8] {
+        var writer = BinaryWriter(reserving: usualSize)
+        writer.write(UInt64(0))
         body(&writer)
         writer.patch(UInt32(writer.count - headerSize), at: 0)
         writer.patch(Checksum.of(writer.bytes, in: headerSize..<writer.count), at: 4)
@@ -51,18 +53,18 @@ package struct FrameParser: Sendable {
     }
 
     /// The next whole body, nil when more bytes are needed.
-    package mutating func next() throws(MalformedBytes) -> [UInt8]? {
-        var reader = ByteReader(bytes, in: start..<bytes.count)
+    package mutating func next() throws(DecodingFault) -> [UInt8]? {
+        var reader = BinaryReader(bytes, in: start..<bytes.count)
         guard reader.remaining >= Frame.headerSize else { return nil }
-        let length = Int(try reader.readUInt32())
-        let checksum = try reader.readUInt32()
+        let length = Int(try reader.read(UInt32.self))
+        let checksum = try reader.read(UInt32.self)
         guard length > 0, length <= bodyLimit else {
-            throw MalformedBytes(at: 0, expected: "a frame of 1 to \(bodyLimit) bytes, not \(length)")
+            throw .unexpected(at: 0, expected: "a frame of 1 to \(bodyLimit) bytes, not \(length)")
         }
         guard reader.remaining >= length else { return nil }
         let body = try reader.readRaw(length)
         guard checksum == Checksum.of(body) else {
-            throw MalformedBytes(at: 4, expected: "the checksum of the frame")
+            throw .unexpected(at: 4, expected: "the checksum of the frame")
         }
         start = reader.offset
         return body

@@ -1,3 +1,5 @@
+import Posix
+
 /// What the two ends of a connection tell each other before anything else.
 ///
 /// The end that dialled says hello; the other welcomes it, or refuses it with a reason and closes. Raft's messages
@@ -59,70 +61,70 @@ extension FrameBody {
         Frame.wrap { writer in
             switch self {
             case .hello(let hello):
-                writer.append(UInt8(1))
-                writer.append(Hello.magic)
-                writer.append(hello.version)
-                writer.append(UInt8(hello.lane == .control ? 0 : 1))
-                writer.append(hello.from)
-                writer.append(hello.to)
-                writer.append(hello.incarnation)
-                writer.append(lengthPrefixed: hello.cluster.utf8)
+                writer.write(UInt8(1))
+                writer.write(Hello.magic)
+                writer.write(hello.version)
+                writer.write(UInt8(hello.lane == .control ? 0 : 1))
+                writer.write(hello.from)
+                writer.write(hello.to)
+                writer.write(hello.incarnation)
+                writer.write(bytes: hello.cluster.utf8)
             case .welcome(let welcome):
-                writer.append(UInt8(2))
-                writer.append(welcome.from)
-                writer.append(welcome.incarnation)
+                writer.write(UInt8(2))
+                writer.write(welcome.from)
+                writer.write(welcome.incarnation)
             case .refusal(let reason):
-                writer.append(UInt8(3))
-                writer.append(
-                    lengthPrefixed: String(decoding: reason.utf8.prefix(Self.refusalLimit - 4), as: UTF8.self).utf8)
+                writer.write(UInt8(3))
+                writer.write(
+                    bytes: String(decoding: reason.utf8.prefix(Self.refusalLimit - 4), as: UTF8.self).utf8)
             case .info(let blob):
-                writer.append(UInt8(4))
-                writer.append(lengthPrefixed: blob)
+                writer.write(UInt8(4))
+                writer.write(bytes: blob)
             case .message(let message):
-                writer.append(UInt8(5))
-                writer.append(message)
+                writer.write(UInt8(5))
+                writer.write(message)
             case .removed:
-                writer.append(UInt8(6))
+                writer.write(UInt8(6))
             case .note(let note):
-                writer.append(UInt8(7))
-                writer.append(lengthPrefixed: note)
+                writer.write(UInt8(7))
+                writer.write(bytes: note)
             }
         }
     }
 
-    package static func decode(_ bytes: [UInt8]) throws(MalformedBytes) -> FrameBody {
-        var reader = ByteReader(bytes)
+    package static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> FrameBody {
+        var reader = BinaryReader(bytes)
         let body: FrameBody
-        switch try reader.readUInt8() {
+        switch try reader.read(UInt8.self) {
         case 1: body = .hello(try reader.readHello())
-        case 2: body = .welcome(Welcome(from: try reader.readNodeID(), incarnation: try reader.readUInt64()))
-        case 3: body = .refusal(try reader.readText(upTo: refusalLimit))
-        case 4: body = .info(try reader.readLengthPrefixed(upTo: infoLimit))
+        case 2: body = .welcome(Welcome(from: try reader.readNodeID(), incarnation: try reader.read(UInt64.self)))
+        case 3: body = .refusal(try reader.readText("reason", limit: refusalLimit))
+        case 4: body = .info(try reader.readBytes("information", limit: infoLimit))
         case 5: body = .message(try reader.readMessage())
         case 6: body = .removed
-        case 7: body = .note(try reader.readLengthPrefixed(upTo: noteLimit))
-        case let kind: throw MalformedBytes(at: 0, expected: "a frame kind from 1 to 7, not \(kind)")
+        case 7: body = .note(try reader.readBytes("note", limit: noteLimit))
+        case let kind: throw .unexpected(at: 0, expected: "a frame kind from 1 to 7, not \(kind)")
         }
-        try reader.expectEnd()
+        try reader.finish()
         return body
     }
 }
 
-extension ByteReader {
-    fileprivate mutating func readHello() throws(MalformedBytes) -> Hello {
-        guard try readUInt64() == Hello.magic else {
-            throw MalformedBytes(at: offset - 8, expected: "the greeting of a gwnode")
+extension BinaryReader {
+    fileprivate mutating func readHello() throws(DecodingFault) -> Hello {
+        guard try read(UInt64.self) == Hello.magic else {
+            throw .unexpected(at: offset - 8, expected: "the greeting of a gwnode")
         }
-        let version = try readUInt16()
+        let version = try read(UInt16.self)
         // Fields may differ in another version; only this much is fixed for all of them.
         guard version == Hello.version else {
-            throw MalformedBytes(at: offset - 2, expected: "protocol version \(Hello.version), not \(version)")
+            throw .unexpected(at: offset - 2, expected: "protocol version \(Hello.version), not \(version)")
         }
-        let isBulk = try readBool()
+        let isBulk = try readFlag("lane")
         let from = try readNodeID()
         let to = try readNodeID()
-        let incarnation = try readUInt64()
-        let cluster = try readText(upTo: Hello.clusterNameBytes)
+        let incarnation = try read(UInt64.self)
+        let cluster = try readText("name of a cluster", limit: Hello.clusterNameBytes)
         return Hello(cluster: cluster, from: from, to: to, incarnation: incarnation, lane: isBulk ? .bulk : .control)
     }
 }

@@ -2,66 +2,66 @@ import Posix
 
 // What heartbeats and their answers carry of `Lending`.
 
-extension ByteWriter {
-    mutating func append(_ grant: Grant?) {
-        append(grant != nil)
+extension BinaryWriter {
+    mutating func write(_ grant: Grant?) {
+        write(grant != nil)
         guard let grant else { return }
-        append(grant.echo)
-        append(grant.rights)
-        append(grant.isLong)
+        write(grant.echo)
+        write(grant.rights)
+        write(grant.isLong)
     }
 
-    mutating func append(_ statement: BorrowerStatement?) {
-        append(statement != nil)
+    mutating func write(_ statement: BorrowerStatement?) {
+        write(statement != nil)
         guard let statement else { return }
-        append(statement.stamp)
-        append(statement.isWilling)
-        append(statement.returned)
-        append(statement.settled)
-        append(statement.pauses)
+        write(statement.stamp)
+        write(statement.isWilling)
+        write(statement.returned)
+        write(statement.settled)
+        write(statement.pauses)
     }
 
-    private mutating func append(_ stamp: BorrowerStamp) {
-        append(stamp.boot)
-        append(stamp.sentAt.nanoseconds)
+    private mutating func write(_ stamp: BorrowerStamp) {
+        write(stamp.boot)
+        write(stamp.sentAt.nanoseconds)
     }
 
-    private mutating func append(_ rights: [Right]) {
-        append(UInt32(rights.count))
+    private mutating func write(_ rights: [Right]) {
+        write(UInt32(rights.count))
         for right in rights {
-            append(right.high)
-            append(right.low)
+            write(right.high)
+            write(right.low)
         }
     }
 }
 
-extension ByteReader {
-    mutating func readGrant() throws(MalformedBytes) -> Grant? {
-        guard try readBool() else { return nil }
-        return Grant(echo: try readBorrowerStamp(), rights: try readRights(), isLong: try readBool())
+extension BinaryReader {
+    mutating func readGrant() throws(DecodingFault) -> Grant? {
+        guard try readFlag("grant") else { return nil }
+        return Grant(echo: try readBorrowerStamp(), rights: try readRights(), isLong: try readFlag("long grant"))
     }
 
-    mutating func readStatement() throws(MalformedBytes) -> BorrowerStatement? {
-        guard try readBool() else { return nil }
+    mutating func readStatement() throws(DecodingFault) -> BorrowerStatement? {
+        guard try readFlag("statement") else { return nil }
         return BorrowerStatement(
-            stamp: try readBorrowerStamp(), isWilling: try readBool(), returned: try readRights(),
-            settled: try readUInt64(upTo: CodingLimit.largestNumber, "a round of heartbeats"),
-            pauses: try readBool())
+            stamp: try readBorrowerStamp(), isWilling: try readFlag("willingness"), returned: try readRights(),
+            settled: try read(upTo: CodingLimit.largestNumber, "a round of heartbeats"),
+            pauses: try readFlag("pause"))
     }
 
-    private mutating func readBorrowerStamp() throws(MalformedBytes) -> BorrowerStamp {
+    private mutating func readBorrowerStamp() throws(DecodingFault) -> BorrowerStamp {
         BorrowerStamp(
-            boot: try readUInt64(),
-            sentAt: Instant(nanoseconds: try readUInt64(upTo: CodingLimit.largestNumber, "an instant")))
+            boot: try read(UInt64.self),
+            sentAt: Instant(nanoseconds: try read(upTo: CodingLimit.largestNumber, "an instant")))
     }
 
-    private mutating func readRights() throws(MalformedBytes) -> [Right] {
-        let count = Int(try readUInt32())
+    private mutating func readRights() throws(DecodingFault) -> [Right] {
+        let count = Int(try read(UInt32.self))
         guard count <= WireLimit.rights else {
-            throw MalformedBytes(at: offset - 4, expected: "at most \(WireLimit.rights) rights")
+            throw .unexpected(at: offset - 4, expected: "at most \(WireLimit.rights) rights")
         }
         var rights: [Right] = []
-        for _ in 0..<count { rights.append(Right(high: try readUInt64(), low: try readUInt64())) }
+        for _ in 0..<count { rights.append(Right(high: try read(UInt64.self), low: try read(UInt64.self))) }
         return rights
     }
 }

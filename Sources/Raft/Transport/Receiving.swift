@@ -15,7 +15,7 @@ extension Transport {
         // TLS may have to say something by itself.
         if !connection.output.isEmpty, !connection.awaitsRoom { unsent.append(connection) }
         let beginsAsTLS = connection.phase == .greeting && connection.parser.beginsAsTLS
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             while !connection.isForgotten, let body = try connection.parser.next() {
                 take(try FrameBody.decode(body), from: connection, at: now)
             }
@@ -169,7 +169,7 @@ extension Transport {
     /// Whether the note was for this end of the connection, and not for the host. It comes before anything else, so nothing
     /// is ever taken from a node whose data was set back.
     private func hears(_ note: [UInt8], from peer: NodeID, on connection: Connection, at now: Instant) -> Bool {
-        do throws(MalformedBytes) {
+        do throws(DecodingFault) {
             guard let claim = try StartClaim(note) else { return false }
             switch memory.meet(peer, incarnation: registry.incarnations[peer] ?? 0, claim) {
             case .known: heard(peer, at: now)

@@ -17,7 +17,9 @@ extension Transport {
         var next: (event: (token: UInt64, readiness: Readiness), rank: (UInt64, UInt64))?
         for event in events {
             if event.token == listenerToken { accept(at: now) }
-            guard let connection = connections[event.token], connection.isStranger else { continue }
+            guard let connection = connections[event.token], connection.isStranger, !passOn(connection) else {
+                continue
+            }
             let rank = (
                 connection.isDialed ? 0 : isOfNode(connection.address.ip) ? 1 : 2 as UInt64, connection.lastStep
             )

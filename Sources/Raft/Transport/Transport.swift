@@ -27,6 +27,8 @@ package final class Transport {
         case message(Message, from: NodeID)
         case info([UInt8], from: NodeID)
         case note([UInt8], from: NodeID)
+        /// A connection that is not for consensus, see `VisitorGreeting`. The descriptor is the receiver's.
+        case visitor(Int32, word: UInt64)
         /// Its connection was closed and a new one refused: nobody listens there any more.
         case processGone(NodeID)
         /// That node says that this one was removed from the cluster.

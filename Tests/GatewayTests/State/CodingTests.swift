@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 private let stamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
 private let backend = BackendKey(upstream: "a", address: SocketAddress("10.0.0.1:80")!)

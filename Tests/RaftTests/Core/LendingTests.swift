@@ -119,7 +119,7 @@ private let other = Right(high: 0, low: 8)
         try cluster[1].transferLeadership(to: NodeID(3), at: cluster.now)
         cluster.settle()
         cluster.run(.milliseconds(3))
-        #expect(cluster[3].role == .leader && cluster[3].status.lending.predecessor == NodeID(1))
+        #expect(cluster[3].role == .leader && cluster[3].status.lending.formerLeader == NodeID(1))
         #expect(cluster[2].status.borrowed?.rights == [right])
         #expect(try #require(cluster[2].status.borrowed).validUntil > cluster.now)
     }

@@ -41,14 +41,14 @@ import Testing
         let id = cluster.propose(at: cluster.leader!.number)
         #expect(cluster.hasApplied(id, at: cluster.leader!.number))
         for message in cluster.sent.map(\.message) {
-            var writer = ByteWriter()
-            writer.append(message)
-            var reader = ByteReader(writer.bytes)
+            var writer = BinaryWriter()
+            writer.write(message)
+            var reader = BinaryReader(writer.bytes)
             #expect((try? reader.readMessage()) == message)
         }
-        var writer = ByteWriter()
-        writer.append(HardState(term: term))
-        var reader = ByteReader(writer.bytes)
+        var writer = BinaryWriter()
+        writer.write(HardState(term: term))
+        var reader = BinaryReader(writer.bytes)
         #expect((try? reader.readHardState()) == HardState(term: term))
     }
 

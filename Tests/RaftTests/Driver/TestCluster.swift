@@ -44,20 +44,22 @@ final class JournalHost: ConsensusHost {
     func snapshotEncoder() -> @Sendable () -> [UInt8] {
         let commands = journal.commands.withLock { $0 }
         return {
-            var writer = ByteWriter()
-            writer.append(UInt32(commands.count))
-            for command in commands { writer.append(lengthPrefixed: command) }
+            var writer = BinaryWriter()
+            writer.write(UInt32(commands.count))
+            for command in commands { writer.write(bytes: command) }
             return writer.bytes
         }
     }
 
     func restore(_ state: [UInt8], through index: LogIndex) throws(RestoreFailure) {
         guard TestCluster.readsSnapshots.withLock({ $0 }) else { throw RestoreFailure("unknown version 2") }
-        do throws(MalformedBytes) {
-            var reader = ByteReader(state)
+        do throws(DecodingFault) {
+            var reader = BinaryReader(state)
             var commands: [[UInt8]] = []
-            for _ in 0..<(try reader.readUInt32()) { commands.append(try reader.readLengthPrefixed(upTo: 1 << 20)) }
-            try reader.expectEnd()
+            for _ in 0..<(try reader.read(UInt32.self)) {
+                commands.append(try reader.readBytes("command", limit: 1 << 20))
+            }
+            try reader.finish()
             journal.commands.withLock { $0 = commands }
             journal.restored.withLock { $0 += 1 }
         } catch {
@@ -80,6 +82,7 @@ final class JournalHost: ConsensusHost {
     func surrendered(lease term: Term) { node.leaseWithdrawn(term) }
 
     func received(info: [UInt8], from node: NodeID, at now: Instant) { journal.infos.withLock { $0[node] = info } }
+    func received(visitor: Int32, _ word: UInt64) { _ = FileDescriptor(owning: visitor) }
     func received(note: [UInt8], from node: NodeID) { journal.notes.withLock { $0[node, default: []].append(note) } }
 }
 

@@ -92,14 +92,14 @@ struct FrameTests {
         for offset in 4..<frame.count {
             var damaged = frame
             damaged[offset] ^= 1
-            #expect(throws: MalformedBytes.self) { try body(damaged) }
+            #expect(throws: DecodingFault.self) { try body(damaged) }
         }
         var parser = FrameParser()
         parser.append([0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0])
-        #expect(throws: MalformedBytes.self) { try parser.next() }
+        #expect(throws: DecodingFault.self) { try parser.next() }
         parser = FrameParser()
         parser.append([0, 0, 0, 0, 0, 0, 0, 0])
-        #expect(throws: MalformedBytes.self) { try parser.next() }
+        #expect(throws: DecodingFault.self) { try parser.next() }
     }
 
     @Test func noBytesMakeTheDecoderTrap() {
@@ -134,7 +134,7 @@ struct FrameTests {
                         bytes: [1, 2]))),
         ]
         for body in bodies {
-            #expect(throws: MalformedBytes.self) { try FrameBody.decode(Array(body.encoded()[8...])) }
+            #expect(throws: DecodingFault.self) { try FrameBody.decode(Array(body.encoded()[8...])) }
         }
     }
 }

@@ -166,6 +166,7 @@ struct TransportTests {
         [UInt8](repeating: 0xff, count: 100),
         FrameBody.message(.newerTerm(NewerTerm(term: Term(5)))).encoded(),
         FrameBody.info([1]).encoded(),
+        Array(VisitorGreeting.bytes(7).dropLast()),
         FrameBody.hello(Hello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control))
             .encoded(),
         FrameBody.hello(Hello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control))
@@ -185,6 +186,25 @@ struct TransportTests {
                 return isClosed
             })
         #expect(one.messages.isEmpty)
+    }
+
+    /// With all that follows its greeting, whether nodes use TLS or not.
+    @Test(arguments: [false, true])
+    func whoeverIsNotForConsensusIsPassedOn(isSecured: Bool) throws {
+        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
+        let one = try Peer(
+            1, certificate: isSecured ? Self.certify(1, by: authority, trusting: authority) : nil)
+        let socket = try Socket.startConnecting(to: one.address)
+        let bytes = VisitorGreeting.bytes(0x0102_0304_0506_0708) + Array("more".utf8)
+        #expect(send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
+        #expect(try run(one) { !one.events.isEmpty })
+        guard case .visitor(let descriptor, 0x0102_0304_0506_0708) = one.events[0] else {
+            Issue.record("\(one.events)")
+            return
+        }
+        let visitor = FileDescriptor(owning: descriptor)
+        var buffer = [UInt8](repeating: 0, count: 16)
+        #expect(recv(visitor.raw, &buffer, buffer.count, 0) == 4 && buffer.starts(with: "more".utf8))
     }
 
     /// A certificate for a node, as it lies on its disk.

@@ -1,4 +1,6 @@
+import Posix
 import TLS
+import VirtualIP
 
 /// By which nodes give each other the key for secrets, over connections that are encrypted themselves.
 package enum EncryptionKeyNote: Hashable, Sendable {
@@ -6,7 +8,7 @@ package enum EncryptionKeyNote: Hashable, Sendable {
     case ask(UInt64)
     case give(SealingKey)
 
-    /// In the place of the version of a `HandoverNote`, whose versions are all below it.
+    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
     private static let mark: UInt8 = 0xF2
 
     package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }

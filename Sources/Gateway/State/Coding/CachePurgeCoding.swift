@@ -1,5 +1,7 @@
+import Posix
+
 extension CachePurge: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
         case 1: self = .all
@@ -12,7 +14,7 @@ extension CachePurge: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         switch self {
         case .all: writer.write(UInt8(1))
         case .path(let path, let host):
@@ -27,13 +29,13 @@ extension CachePurge: BinaryCodable {
 }
 
 extension CachePurgeChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         purge = try reader.read()
         author = try reader.readText("author", limit: Command.Limit.nameBytes)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(purge)
         writer.write(author)
         writer.write(at)
@@ -41,13 +43,13 @@ extension CachePurgeChange: BinaryCodable {
 }
 
 extension CachePurges: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()
         count = try reader.read()
         latest = try reader.readList("purges", limit: Limit.kept)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(count)
         writer.write(list: latest)
     }

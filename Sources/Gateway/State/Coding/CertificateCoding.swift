@@ -13,37 +13,37 @@ extension BinaryReader {
 }
 
 extension SealedSecret: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             key: try reader.read(),
             bytes: try reader.readBytes("sealed secret", limit: ManagedCertificates.Limit.keyBytes))
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(bytes: bytes)
     }
 }
 
 extension ACMEAccount: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(address: try reader.readAddress(), key: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(address)
         writer.write(key)
     }
 }
 
 extension ACMEChallenge: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             kind: try reader.readWord("challenge"), token: try reader.readAddress(),
             authorization: try reader.readAddress())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(kind.rawValue)
         writer.write(token)
         writer.write(authorization)
@@ -51,13 +51,13 @@ extension ACMEChallenge: BinaryCodable {
 }
 
 extension CertificateOrder: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             name: try reader.readName(), directory: try reader.readAddress(), address: try reader.readAddress(),
             key: try reader.read(), challenge: try reader.readOptional("challenge"))
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(directory)
         writer.write(address)
@@ -67,14 +67,14 @@ extension CertificateOrder: BinaryCodable {
 }
 
 extension ManagedCertificate: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(
             directory: try reader.readAddress(),
             chain: try reader.readBytes("certificate", limit: ManagedCertificates.Limit.chainBytes),
             key: try reader.read(), startSeconds: try reader.read(), endSeconds: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(directory)
         writer.write(bytes: chain)
         writer.write(key)
@@ -84,7 +84,7 @@ extension ManagedCertificate: BinaryCodable {
 }
 
 extension CertificateFailure: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let limit = ManagedCertificates.Limit.textBytes
         self.init(
             count: try reader.read(), reason: try reader.readText("reason", limit: limit),
@@ -92,7 +92,7 @@ extension CertificateFailure: BinaryCodable {
             revision: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(count)
         writer.write(reason)
         writer.write(help)
@@ -103,7 +103,7 @@ extension CertificateFailure: BinaryCodable {
 }
 
 extension CertificateChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         let change: Change
         switch try reader.read(UInt8.self) {
@@ -123,7 +123,7 @@ extension CertificateChange: BinaryCodable {
         self.init(change, term: try reader.read(), at: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         switch change {
         case .account(let directory, let account):
             writer.write(UInt8(1))
@@ -152,7 +152,7 @@ extension CertificateChange: BinaryCodable {
 
 /// By name, so that equal states give equal bytes.
 extension ManagedCertificates: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()
         for one in try reader.readList(of: Named<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
             accounts[one.name] = one.value
@@ -167,7 +167,7 @@ extension ManagedCertificates: BinaryCodable {
         term = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(list: Named.sorted(accounts))
         writer.write(optional: order)
         writer.write(list: Named.sorted(entries))
@@ -206,12 +206,12 @@ private struct Named<Value: BinaryCodable>: BinaryCodable {
         self.value = value
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         name = try reader.readAddress()
         value = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(value)
     }

@@ -16,7 +16,8 @@ extension Command {
     package var neededLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
-        case .keepStickySecret, .changeNames, .changeConsumer, .purgeCache, .changeCertificates: .second
+        case .keepStickySecret, .changeNames, .changeConsumer, .purgeCache, .changeCertificates, .changeIssuerKeys:
+            .second
         case .applyConfiguration(let change): change.need?.level ?? .released
         case .setBackendMode, .reportHealth, .leaderElected, .virtualAddressesMoved, .describeMember, .forgetReports,
             .changeMember, .forgetMembers, .moveLeadership, .register, .deregister, .expireRegistrations,
@@ -68,6 +69,7 @@ extension Command {
         case .changeConsumer(let change): writer.write(Kind.changeConsumer, change)
         case .purgeCache(let change): writer.write(Kind.purgeCache, change)
         case .changeCertificates(let change): writer.write(Kind.changeCertificates, change)
+        case .changeIssuerKeys(let change): writer.write(Kind.changeIssuerKeys, change)
         case .raiseLevel(let level, let author, let time):
             writer.write(Kind.raiseLevel.rawValue)
             writer.write(level.rawValue)
@@ -113,6 +115,7 @@ extension Command {
         case .changeConsumer: self = .changeConsumer(try reader.read())
         case .purgeCache: self = .purgeCache(try reader.read())
         case .changeCertificates: self = .changeCertificates(try reader.read())
+        case .changeIssuerKeys: self = .changeIssuerKeys(try reader.read())
         case .raiseLevel:
             self = .raiseLevel(
                 try reader.readLevel(), author: try reader.readText("author", limit: Limit.nameBytes),
@@ -145,6 +148,7 @@ extension Command {
         case changeConsumer = 21
         case purgeCache = 40
         case changeCertificates = 30
+        case changeIssuerKeys = 22
     }
 }
 
@@ -173,7 +177,7 @@ extension BinaryReader {
 }
 
 extension ConfigurationChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         source = try reader.readText("configuration", limit: Command.Limit.sourceBytes)
         backends = try reader.readList("backends", limit: Command.Limit.backends)
         virtualAddresses = try reader.readList(
@@ -185,11 +189,11 @@ extension ConfigurationChange: BinaryCodable {
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(source)
         writer.write(list: backends)
         writer.write(list: virtualAddresses)
-        writer.write(spreadsAddresses ? UInt8(1) : 0)
+        writer.write(spreadsAddresses)
         writer.write(optional: expectedRevision)
         writer.write(author)
         if writer.level >= .second { writer.write(message) }
@@ -205,14 +209,14 @@ extension BinaryReader {
 }
 
 extension BackendModeChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         backend = try reader.read()
         mode = try reader.readWord("mode")
         author = try reader.readText("author", limit: Command.Limit.nameBytes)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(backend)
         writer.write(mode.rawValue)
         writer.write(author)
@@ -221,13 +225,13 @@ extension BackendModeChange: BinaryCodable {
 }
 
 extension HealthReportChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         node = try reader.read()
         changes = try reader.readList("health changes", limit: Command.Limit.healthChanges)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(node)
         writer.write(list: changes)
         writer.write(at)
@@ -235,11 +239,11 @@ extension HealthReportChange: BinaryCodable {
 }
 
 extension HealthReportChange.Change: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(try reader.read(), try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(backend)
         writer.write(verdict)
     }

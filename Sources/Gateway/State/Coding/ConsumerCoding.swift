@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 extension ConsumerChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
@@ -18,7 +18,7 @@ extension ConsumerChange: BinaryCodable {
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         switch change {
         case .put(let groups):
@@ -50,7 +50,7 @@ extension BinaryReader {
 }
 
 extension ConsumerKey: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let id = try reader.readText("key", limit: Consumers.Limit.nameBytes)
         var words = SecretDigest.InlineWords()
         words.first = try reader.read()
@@ -60,7 +60,7 @@ extension ConsumerKey: BinaryCodable {
         self.init(id: id, digest: SecretDigest(words), madeAt: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(id)
         for word in [digest.words.first, digest.words.second, digest.words.third, digest.words.fourth] {
             writer.write(word)
@@ -70,11 +70,11 @@ extension ConsumerKey: BinaryCodable {
 }
 
 extension PasswordHash: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(text: try reader.readText("password", limit: Limit.textBytes))
     }
 
-    func write(to writer: inout BinaryWriter) { writer.write(text) }
+    package func write(to writer: inout BinaryWriter) { writer.write(text) }
 }
 
 /// The password of a consumer, apart from the consumer: those were written first without any.
@@ -93,12 +93,12 @@ struct NamedPassword: BinaryCodable {
         self.password = password
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         password = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(password)
     }
@@ -106,14 +106,14 @@ struct NamedPassword: BinaryCodable {
 
 /// By name, so that equal states give equal bytes.
 extension Consumers: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()
         for one in try reader.readList(of: NamedConsumer.self, "consumers", limit: Limit.consumers) {
             entries[one.name] = one.consumer
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         let sorted = entries.sorted { $0.key < $1.key }
         writer.write(list: sorted.map { NamedConsumer(name: $0.key, consumer: $0.value) })
     }
@@ -128,14 +128,14 @@ private struct NamedConsumer: BinaryCodable {
         self.consumer = consumer
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         var consumer = Consumer(groups: try reader.readGroups())
         consumer.keys = try reader.readList("keys", limit: Consumers.Limit.keys)
         self.consumer = consumer
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(list: consumer.groups) { $0.write($1) }
         writer.write(list: consumer.keys)

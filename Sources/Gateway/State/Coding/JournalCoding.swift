@@ -2,11 +2,11 @@ import Posix
 import Raft
 
 extension JournalEntry: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(sequence: try reader.read(), at: try reader.read(), event: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(sequence)
         writer.write(at)
         writer.write(event)
@@ -14,7 +14,7 @@ extension JournalEntry: BinaryCodable {
 }
 
 extension JournalEvent: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let start = reader.offset
         let textLimit = Command.Limit.nameBytes
         switch try reader.read(UInt8.self) {
@@ -82,7 +82,7 @@ extension JournalEvent: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         switch self {
         case .leaderElected(let node, let term):
             writer.write(UInt8(1))

@@ -2,13 +2,13 @@ import Posix
 import Raft
 
 extension MemberChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         wish = try reader.read()
         author = try reader.readText("author", limit: Command.Limit.nameBytes)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(wish)
         writer.write(author)
         writer.write(at)
@@ -16,7 +16,7 @@ extension MemberChange: BinaryCodable {
 }
 
 extension MemberChange.Wish: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let start = reader.offset
         switch try reader.read(UInt8.self) {
         case 1: self = .add(try reader.read(), votes: true)
@@ -29,7 +29,7 @@ extension MemberChange.Wish: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         switch self {
         case .add(let record, let votes):
             writer.write(UInt8(votes ? 1 : 2))
@@ -51,13 +51,13 @@ extension MemberChange.Wish: BinaryCodable {
 }
 
 extension LeadershipMove: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         target = try reader.readOptional("target")
         author = try reader.readText("author", limit: Command.Limit.nameBytes)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(optional: target)
         writer.write(author)
         writer.write(at)
@@ -73,12 +73,12 @@ struct KeyedAim: BinaryCodable {
         aim = value
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         node = try reader.read()
         aim = try reader.readWord("aim")
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(node)
         writer.write(aim.rawValue)
     }

@@ -1,19 +1,19 @@
 import Posix
 
 extension BackendNameKey: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
         name = try reader.readText("name of backends", limit: Command.Limit.addressBytes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(upstream)
         writer.write(name)
     }
 }
 
 extension DNSEndpoint: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         address = try reader.read()
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
@@ -21,7 +21,7 @@ extension DNSEndpoint: BinaryCodable {
         isBackup = try reader.readFlag("backup")
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(address)
         writer.write(UInt16(clamping: weight))
         writer.write(UInt8(isBackup ? 1 : 0))
@@ -29,36 +29,36 @@ extension DNSEndpoint: BinaryCodable {
 }
 
 extension NamesChange.Name: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         key = try reader.read()
         endpoints = try reader.readList("endpoints", limit: DNSEndpoint.Limit.endpoints)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(list: endpoints)
     }
 }
 
 extension NamesChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         names = try reader.readList("names", limit: 2 * NamedBackends.Limit.names)
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(list: names)
         writer.write(at)
     }
 }
 
 extension NamedBackends: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let names = try reader.readList(of: NamesChange.Name.self, "names", limit: 2 * Limit.names)
         for one in names { entries[one.key] = one.endpoints }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(list: entries.sorted { $0.key < $1.key }.map { NamesChange.Name($0.key, $0.value) })
     }
 }

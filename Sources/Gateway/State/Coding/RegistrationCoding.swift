@@ -1,19 +1,19 @@
 import Posix
 
 extension RegistrationKey: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
         id = try reader.readText("registration", limit: Command.Limit.nameBytes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(upstream)
         writer.write(id)
     }
 }
 
 extension Registration: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         address = SocketAddress(ip: try reader.read(), port: try reader.read())
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
@@ -23,7 +23,7 @@ extension Registration: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(address.ip)
         writer.write(address.port)
         writer.write(UInt16(clamping: weight))
@@ -32,11 +32,11 @@ extension Registration: BinaryCodable {
 }
 
 extension RegistrationChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(key: try reader.read(), registration: try reader.read(), at: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(registration)
         writer.write(at)
@@ -44,25 +44,25 @@ extension RegistrationChange: BinaryCodable {
 }
 
 extension RegistrationRemoval: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(key: try reader.read(), at: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(at)
     }
 }
 
 extension Registrations: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         revision = try reader.read()
         for one in try reader.readList(of: KeyedEntry.self, "registrations", limit: Limit.count) {
             entries[one.key] = one.entry
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(revision)
         writer.write(list: entries.sorted { $0.key < $1.key }.map { KeyedEntry(key: $0.key, entry: $0.value) })
     }
@@ -76,12 +76,12 @@ extension Registrations: BinaryCodable {
             self.entry = entry
         }
 
-        init(from reader: inout BinaryReader) throws(DecodingFault) {
+        package init(from reader: inout BinaryReader) throws(DecodingFault) {
             key = try reader.read()
             entry = Entry(registration: try reader.read(), serial: try reader.read())
         }
 
-        func write(to writer: inout BinaryWriter) {
+        package func write(to writer: inout BinaryWriter) {
             writer.write(key)
             writer.write(entry.registration)
             writer.write(entry.serial)

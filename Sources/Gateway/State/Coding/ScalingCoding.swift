@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension ScalingHookResult: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
         case 0: hasSucceeded = false
@@ -12,14 +12,14 @@ extension ScalingHookResult: BinaryCodable {
         text = try reader.readText("result of a hook", limit: Command.Limit.reasonBytes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(UInt8(hasSucceeded ? 1 : 0))
         writer.write(text)
     }
 }
 
 extension ScalingDecision: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
         desired = try reader.readDesired()
         replaces = try reader.read()
@@ -27,7 +27,7 @@ extension ScalingDecision: BinaryCodable {
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(upstream)
         writer.write(UInt16(clamping: desired))
         writer.write(replaces)
@@ -37,14 +37,14 @@ extension ScalingDecision: BinaryCodable {
 }
 
 extension ScalingAcknowledgement: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
         number = try reader.read()
         result = try reader.read()
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(upstream)
         writer.write(number)
         writer.write(result)
@@ -53,13 +53,13 @@ extension ScalingAcknowledgement: BinaryCodable {
 }
 
 extension ScalingRecords: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         number = try reader.read()
         let limit = GatewayConfiguration.Limit.upstreams
         for one in try reader.readList(of: Keyed.self, "scaling", limit: limit) { entries[one.upstream] = one.record }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(number)
         writer.write(list: entries.sorted { $0.key < $1.key }.map { Keyed(upstream: $0.key, record: $0.value) })
     }
@@ -73,14 +73,14 @@ extension ScalingRecords: BinaryCodable {
             self.record = record
         }
 
-        init(from reader: inout BinaryReader) throws(DecodingFault) {
+        package init(from reader: inout BinaryReader) throws(DecodingFault) {
             upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
             record = ScalingRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
                 at: try reader.read(), hook: try reader.readOptional("result of a hook"))
         }
 
-        func write(to writer: inout BinaryWriter) {
+        package func write(to writer: inout BinaryWriter) {
             writer.write(upstream)
             writer.write(UInt16(clamping: record.desired))
             writer.write(record.number)

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 extension FeatureLevel {
     /// The version of the cluster's state in snapshots that came with the level.
@@ -16,6 +17,7 @@ private enum LaterPart: UInt8 {
     case passwords = 1
     case cachePurges = 2
     case certificates = 3
+    case issuerKeys = 4
 }
 
 extension ClusterState {
@@ -45,7 +47,8 @@ extension ClusterState {
         let passwords = NamedPassword.all(of: consumers)
         let hasPurges = cachePurges.count > 0
         let hasCertificates = certificates != ManagedCertificates()
-        let hasConsumers = hasPurges || hasCertificates || !consumers.entries.isEmpty
+        let hasIssuerKeys = !issuerKeys.entries.isEmpty
+        let hasConsumers = hasPurges || hasCertificates || hasIssuerKeys || !consumers.entries.isEmpty
         let hasNames = hasConsumers || !names.entries.isEmpty
         if stickySecret != nil || hasNames { writer.write(stickySecret ?? "") }
         if hasNames { writer.write(names) }
@@ -61,6 +64,10 @@ extension ClusterState {
         if hasCertificates {
             writer.write(LaterPart.certificates.rawValue)
             writer.write(certificates)
+        }
+        if hasIssuerKeys {
+            writer.write(LaterPart.issuerKeys.rawValue)
+            writer.write(issuerKeys)
         }
         return writer.bytes
     }
@@ -114,13 +121,14 @@ extension ClusterState {
             }
         case .cachePurges: cachePurges = try reader.read()
         case .certificates: certificates = try reader.read()
+        case .issuerKeys: issuerKeys = try reader.read()
         case nil: throw .invalid(what: "part of the state", offset: offset)
         }
     }
 }
 
 extension ConfigurationRecord: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         revision = try reader.read()
         source = try reader.readText("configuration", limit: Command.Limit.sourceBytes)
         virtualAddresses = try reader.readList(
@@ -131,11 +139,11 @@ extension ConfigurationRecord: BinaryCodable {
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(revision)
         writer.write(source)
         writer.write(list: virtualAddresses)
-        writer.write(spreadsAddresses ? UInt8(1) : 0)
+        writer.write(spreadsAddresses)
         writer.write(author)
         if writer.level >= .second { writer.write(message) }
         writer.write(at)
@@ -151,12 +159,12 @@ private struct KeyedLoan: BinaryCodable {
         loan = value
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         address = try reader.read()
         loan = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(address)
         writer.write(loan)
     }
@@ -171,14 +179,14 @@ private struct KeyedBackend: BinaryCodable {
         record = value
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         key = try reader.read()
         record = BackendRecord()
         record.mode = try reader.readWord("mode")
         record.reports = try reader.readList("health reports", limit: Command.Limit.nodes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(record.mode.rawValue)
         writer.write(list: record.reports)
@@ -186,11 +194,11 @@ private struct KeyedBackend: BinaryCodable {
 }
 
 extension HealthReport: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(node: try reader.read(), verdict: try reader.read(), since: try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(node)
         writer.write(verdict)
         writer.write(since)

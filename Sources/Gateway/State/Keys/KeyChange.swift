@@ -35,7 +35,7 @@ package struct KeyChange: Hashable, Sendable {
 }
 
 extension KeyChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         key = try reader.read()
         condition = try reader.read()
         at = try reader.read()
@@ -47,7 +47,7 @@ extension KeyChange: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(condition)
         writer.write(at)
@@ -57,7 +57,7 @@ extension KeyChange: BinaryCodable {
 }
 
 extension KeyChange.Condition: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let start = reader.offset
         switch try reader.read(UInt8.self) {
         case 0: self = .any
@@ -68,7 +68,7 @@ extension KeyChange.Condition: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         switch self {
         case .any: writer.write(UInt8(0))
         case .absent: writer.write(UInt8(1))

@@ -1,3 +1,5 @@
+import Posix
+
 /// The name of a key: 1 to `KeySpace.Limit.nameBytes` letters, digits, `-`, `_`, `.` and `/`, with something other than
 /// `.` and `..` on both sides of each slash, so that it is a path of a URL as it stands.
 package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -46,7 +48,7 @@ package struct KeyRevision: Hashable, Comparable, Sendable, CustomStringConverti
 }
 
 extension KeyName: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let start = reader.offset
         guard let name = KeyName(try reader.readText("key", limit: KeySpace.Limit.nameBytes)) else {
             throw .invalid(what: "key", offset: start)
@@ -54,5 +56,5 @@ extension KeyName: BinaryCodable {
         self = name
     }
 
-    func write(to writer: inout BinaryWriter) { writer.write(text) }
+    package func write(to writer: inout BinaryWriter) { writer.write(text) }
 }

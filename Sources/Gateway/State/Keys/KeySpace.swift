@@ -85,7 +85,7 @@ package struct KeyListing: Sendable {
 }
 
 extension KeySpace: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         revision = KeyRevision(try reader.read())
         let entries = try reader.readList("keys", limit: Limit.keys) { reader throws(DecodingFault) in
             (try reader.read(KeyName.self), try reader.read(KeyRecord.self))
@@ -96,7 +96,7 @@ extension KeySpace: BinaryCodable {
         }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(revision.number)
         writer.write(list: records.sorted { $0.key < $1.key }) { writer, entry in
             writer.write(entry.key)
@@ -106,13 +106,13 @@ extension KeySpace: BinaryCodable {
 }
 
 extension KeyRecord: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         value = try reader.readBytes("value", limit: KeySpace.Limit.valueBytes)
         revision = KeyRevision(try reader.read())
         at = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(bytes: value)
         writer.write(revision.number)
         writer.write(at)

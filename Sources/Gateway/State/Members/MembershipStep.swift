@@ -32,11 +32,11 @@ package enum MembershipStep: Hashable, Sendable {
     /// on in turn.
     private static func relief(of raft: Status, _ state: ClusterState, _ able: Set<NodeID>) -> MembershipStep? {
         guard raft.role == .leader, state.drained.contains(raft.id) else { return nil }
-        let heirs = raft.peers.filter { peer in
+        let candidates = raft.peers.filter { peer in
             able.contains(peer.id) && raft.membership.voters.contains(peer.id) && !state.drained.contains(peer.id)
                 && state.aims[peer.id] != .removed
         }
-        return closest(heirs).map { .handOver(to: $0.id) }
+        return closest(candidates).map { .handOver(to: $0.id) }
     }
 
     private static func closest(_ peers: [PeerStatus]) -> PeerStatus? {
@@ -49,9 +49,9 @@ package enum MembershipStep: Hashable, Sendable {
         let isLastVoter = { (node: NodeID) in membership.voters == [node] }
         if let node = leaving.first(where: { $0 != raft.id && !isLastVoter($0) }) { return .change(.remove(node)) }
         guard leaving.contains(raft.id) else { return nil }
-        let heirs = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
-        let willing = heirs.filter { !drained.contains($0.id) }
-        return closest(willing.isEmpty ? heirs : willing).map { .handOver(to: $0.id) }
+        let candidates = raft.peers.filter { membership.voters.contains($0.id) && !leaving.contains($0.id) }
+        let willing = candidates.filter { !drained.contains($0.id) }
+        return closest(willing.isEmpty ? candidates : willing).map { .handOver(to: $0.id) }
     }
 }
 

@@ -1,0 +1,35 @@
+/// A value with a binary form: on disk, in the log, and between nodes.
+package protocol BinaryCodable {
+    init(from reader: inout BinaryReader) throws(DecodingFault)
+    func write(to writer: inout BinaryWriter)
+}
+
+extension WallTime: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(millisecondsSince1970: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) { writer.write(millisecondsSince1970) }
+}
+
+extension IPAddress: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(high: try reader.read(), low: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(high)
+        writer.write(low)
+    }
+}
+
+extension SocketAddress: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(ip: try reader.read(), port: try reader.read())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(ip)
+        writer.write(port)
+    }
+}

@@ -1,0 +1,59 @@
+/// Builds a binary form: integers little-endian, texts and lists after their 32-bit length.
+package struct BinaryWriter {
+    @usableFromInline var content: [UInt8] = []
+    /// For whom is written: what came later than this level is left out.
+    package var level = FeatureLevel.released
+
+    package init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }
+
+    package var bytes: [UInt8] { content }
+    package var count: Int { content.count }
+
+    @inlinable
+    package mutating func write<Number: FixedWidthInteger>(_ number: Number) {
+        withUnsafeBytes(of: number.littleEndian) { content.append(contentsOf: $0) }
+    }
+
+    package mutating func write(_ flag: Bool) { content.append(flag ? 1 : 0) }
+
+    package mutating func write(_ text: String) { write(bytes: text.utf8) }
+
+    /// Their number as 32 bits, then the bytes.
+    @inlinable
+    package mutating func write(bytes: some Collection<UInt8>) {
+        write(UInt32(bytes.count))
+        content.append(contentsOf: bytes)
+    }
+
+    @inlinable
+    package mutating func write(raw bytes: some Collection<UInt8>) { content.append(contentsOf: bytes) }
+
+    @inlinable
+    package mutating func write(_ value: some BinaryCodable) { value.write(to: &self) }
+
+    @inlinable
+    package mutating func write<Element>(
+        list: some Collection<Element>, _ element: (inout BinaryWriter, Element) -> Void
+    ) {
+        write(UInt32(list.count))
+        for value in list { element(&self, value) }
+    }
+
+    @inlinable
+    package mutating func write(list: some Collection<some BinaryCodable>) {
+        write(list: list) { writer, value in value.write(to: &writer) }
+    }
+
+    @inlinable
+    package mutating func write(optional value: (some BinaryCodable)?) {
+        write(UInt8(value == nil ? 0 : 1))
+        if let value { write(value) }
+    }
+
+    /// Overwrites four bytes written before, for a length or a checksum known only at the end.
+    package mutating func patch(_ value: UInt32, at offset: Int) {
+        withUnsafeBytes(of: value.littleEndian) { source in
+            for (step, byte) in source.enumerated() { content[offset + step] = byte }
+        }
+    }
+}

@@ -1,0 +1,41 @@
+/// Why bytes are not what they should be, and where.
+package enum DecodingFault: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Written by a newer version of gwnode.
+    case unknownVersion(UInt8)
+    case unknownLevel(UInt8)
+    case truncated(offset: Int)
+    case invalid(what: String, offset: Int)
+    /// What would have been right there.
+    case unexpected(at: Int, expected: String)
+    case tooLong(what: String, limit: Int, offset: Int)
+    case trailingBytes(offset: Int)
+
+    /// Of the first byte that is wrong.
+    package var offset: Int {
+        switch self {
+        case .unknownVersion, .unknownLevel: 0
+        case .truncated(let offset), .invalid(_, let offset), .unexpected(let offset, _), .tooLong(_, _, let offset),
+            .trailingBytes(let offset):
+            offset
+        }
+    }
+
+    package var problem: String {
+        switch self {
+        case .unknownVersion(let version): "format version \(version) is unknown to this version of gwnode"
+        case .unknownLevel(let level): "feature level \(level) is unknown to this version of gwnode"
+        case .truncated: "ends too early"
+        case .invalid(let what, _): "invalid \(what)"
+        case .unexpected(_, let expected): "expected \(expected)"
+        case .tooLong(let what, let limit, _): "\(what) of more than \(limit)"
+        case .trailingBytes: "goes on after its end"
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .unknownVersion, .unknownLevel: problem
+        case .truncated, .invalid, .unexpected, .tooLong, .trailingBytes: "\(problem) at byte \(offset)"
+        }
+    }
+}

@@ -163,6 +163,37 @@ static inline int gw_ticket_cipher(
     return EVP_CipherInit_ex2(cipher, algorithm, key, iv, encrypts, NULL);
 }
 
+/* Both ends of a connection know a secret of this size, and prove that in place of certificates (RFC 8446, section 2.2). */
+#define GW_SECRET_BYTES 32
+
+static unsigned gw_copy_secret(SSL *ssl, unsigned char *secret, unsigned capacity) {
+    const void *own = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    if (!own || capacity < GW_SECRET_BYTES) return 0;
+    memcpy(secret, own, GW_SECRET_BYTES);
+    return GW_SECRET_BYTES;
+}
+
+static unsigned gw_name_secret(
+    SSL *ssl, const char *hint, char *name, unsigned name_capacity, unsigned char *secret, unsigned capacity) {
+    (void)hint;
+    if (name_capacity < 2) return 0;
+    memcpy(name, "n", 2);
+    return gw_copy_secret(ssl, secret, capacity);
+}
+
+static unsigned gw_find_secret(SSL *ssl, const char *name, unsigned char *secret, unsigned capacity) {
+    (void)name;
+    return gw_copy_secret(ssl, secret, capacity);
+}
+
+/* The secret has to stay where it is for as long as the context. The cipher is the one that such secrets go with. */
+static inline int gw_share_secret(SSL_CTX *context, void *secret) {
+    SSL_CTX_set_psk_client_callback(context, gw_name_secret);
+    SSL_CTX_set_psk_server_callback(context, gw_find_secret);
+    return SSL_CTX_set_app_data(context, secret) && SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) &&
+        SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256");
+}
+
 /* The longest subject that is passed on. */
 #define GW_SUBJECT_BYTES 1024
 

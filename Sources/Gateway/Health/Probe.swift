@@ -45,7 +45,10 @@ struct Probe: ~Copyable {
         self.socket = socket
     }
 
-    deinit { link?.free() }
+    deinit {
+        link?.free()
+        call?.end()
+    }
 
     var descriptor: Int32 { socket.raw }
 
@@ -182,13 +185,11 @@ struct Probe: ~Copyable {
 
     /// Nil while the status is not there.
     private mutating func judge() -> ProbeResult? {
-        if let call {
+        if call != nil {
             if response.isEmpty { return nil }
             defer { response = [] }
-            if let result = call.receive(response) { return result }
-            let output = call.takeOutput()
-            if call.isOver { return .notHTTP }
-            return say(output) ? flush() : .notSecured(.closed)
+            if let result = call?.receive(response) { return result }
+            return say(call?.takeOutput() ?? []) ? flush() : .notSecured(.closed)
         }
         guard case .http(let probe) = kind else { return nil }
         return switch StatusLine.final(in: &response) {

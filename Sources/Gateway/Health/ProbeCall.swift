@@ -1,43 +1,49 @@
-import CNGHTTP2
-
-/// The request of a health check over HTTP/2, with a session of its own and without a socket: bytes come in and go out.
-final class ProbeCall {
-    /// Of an answer that is looked at.
+/// The request of a health check over HTTP/2, without a socket: bytes come in and go out. Its connection has this one stream.
+struct ProbeCall {
+    private static let stream: Int32 = 1
+    /// Of an answer that is looked at, and of its head while that comes in pieces.
     private static let answerBytes = 1024
+    private static let headBytes = 64 << 10
 
     private let check: HealthCheck.Probe
-    private var session: OpaquePointer?
-    /// Of the request's body.
     private var unsent: [UInt8] = []
+    /// The beginning of a frame.
+    private var unread: [UInt8] = []
+    private var hasSettings = false
+    private var decoder = FieldDecoder()
+    private var head: [UInt8] = []
+    private var endsWithHead = false
     private var status: Int?
     /// `grpc-status`.
     private var callStatus: Int?
     private var answer: [UInt8] = []
     private var isEnded = false
 
-    /// Nil when memory is short.
-    init?(_ check: HealthCheck.Probe, host: String, isSecure: Bool) {
+    init(_ check: HealthCheck.Probe, host: String, isSecure: Bool) {
         self.check = check
-        let context = Unmanaged.passUnretained(self).toOpaque()
-        guard nghttp2_session_client_new(&session, ProbeCall.callbacks, context) == 0,
-            nghttp2_submit_settings(session, 0, nil, 0) == 0
-        else { return nil }
         var fields = [
             (":method", "GET"), (":scheme", isSecure ? "https" : "http"), (":authority", host), (":path", "/"),
             ("user-agent", "gwnode-health"),
         ]
+        var body: [UInt8] = []
         switch check {
         case .tcp: break
         case .http(let probe): fields[3].1 = probe.path
         case .grpc(let probe):
             (fields[0].1, fields[3].1) = ("POST", "/grpc.health.v1.Health/Check")
             fields += [("content-type", "application/grpc"), ("te", "trailers")]
-            unsent = ProbeCall.message(asking: probe.service)
+            body = Self.message(asking: probe.service)
         }
-        guard submit(fields) else { return nil }
+        unsent = Array(
+            UnsafeBufferPointer(
+                start: ConnectionPreface.text.utf8Start, count: ConnectionPreface.text.utf8CodeUnitCount))
+        say(.settings)
+        say(.headers, body.isEmpty ? [.endHeaders, .endStream] : .endHeaders, on: Self.stream, Self.compress(fields))
+        if !body.isEmpty { say(.data, .endStream, on: Self.stream, body) }
     }
 
-    deinit { nghttp2_session_del(session) }
+    /// Gives back what it holds.
+    func end() { decoder.deallocate() }
 
     /// `HealthCheckRequest` with its one field, behind the head that each message of gRPC has.
     private static func message(asking service: String) -> [UInt8] {
@@ -46,11 +52,14 @@ final class ProbeCall {
         return [0, 0, 0, 0, UInt8(text.count)] + text
     }
 
-    private func submit(_ fields: [(String, String)]) -> Bool {
+    private static func compress(_ fields: [(String, String)]) -> [UInt8] {
+        var (vector, encoder) = (FieldVector(), FieldEncoder(isCompact: false))
+        defer {
+            vector.deallocate()
+            encoder.deallocate()
+        }
         let text = fields.flatMap { Array($0.0.utf8) + Array($0.1.utf8) }
         return text.withUnsafeBytes { bytes in
-            var vector = FieldVector()
-            defer { vector.deallocate() }
             var start = 0
             for (name, value) in fields {
                 let (middle, end) = (start + name.utf8.count, start + name.utf8.count + value.utf8.count)
@@ -59,33 +68,108 @@ final class ProbeCall {
                     UnsafeRawBufferPointer(rebasing: bytes[middle..<end]))
                 start = end
             }
-            guard !unsent.isEmpty else {
-                return nghttp2_submit_request(session, nil, vector.fields, vector.count, nil, nil) > 0
+            return [UInt8](unsafeUninitializedCapacity: vector.roomForHead) { buffer, count in
+                guard let target = UnsafeMutableRawPointer(buffer.baseAddress) else { return }
+                count = encoder.encode(vector, to: target) - target
             }
-            var provider = ProbeCall.body
-            return nghttp2_submit_request(session, nil, vector.fields, vector.count, &provider, nil) > 0
         }
+    }
+
+    // Frames.
+
+    private mutating func say(
+        _ kind: FrameKind, _ flags: FrameFlags = [], on stream: Int32 = 0, _ payload: [UInt8] = []
+    ) {
+        unsent += [UInt8](unsafeUninitializedCapacity: FrameHead.byteCount) { buffer, count in
+            guard let target = UnsafeMutableRawPointer(buffer.baseAddress) else { return }
+            count = FrameHead(kind, flags, stream: stream, length: payload.count).write(to: target) - target
+        }
+        unsent += payload
     }
 
     /// What is to be sent now.
-    func takeOutput() -> [UInt8] {
-        var output: [UInt8] = []
-        var frame: UnsafePointer<UInt8>?
-        while true {
-            let count = nghttp2_session_mem_send(session, &frame)
-            guard count > 0 else { return output }
-            output += UnsafeBufferPointer(start: frame, count: count)
-        }
+    mutating func takeOutput() -> [UInt8] {
+        defer { unsent = [] }
+        return unsent
     }
 
     /// Takes what came; the result as soon as there is one.
-    func receive(_ bytes: [UInt8]) -> ProbeResult? {
-        guard nghttp2_session_mem_recv(session, bytes, bytes.count) >= 0 else { return .notHTTP }
+    mutating func receive(_ bytes: [UInt8]) -> ProbeResult? {
+        unread += bytes
+        while result == nil, unread.count >= FrameHead.byteCount {
+            let head = unread.withUnsafeBytes { FrameHead($0) }
+            let kind = FrameKind(rawValue: head.kind)
+            guard head.length <= FrameHead.longestPayload, hasSettings || kind == .settings else { return .notHTTP }
+            hasSettings = true
+            let end = FrameHead.byteCount + head.length
+            guard unread.count >= end else { return nil }
+            let payload = Array(unread[FrameHead.byteCount..<end])
+            unread.removeFirst(end)
+            guard take(kind, head, payload) else { return .notHTTP }
+        }
         return result
     }
 
-    /// After what is none of HTTP/2, the library waits for nothing more once it has said so.
-    var isOver: Bool { nghttp2_session_want_read(session) == 0 }
+    /// False for what is none of HTTP/2.
+    private mutating func take(_ kind: FrameKind?, _ frame: FrameHead, _ payload: [UInt8]) -> Bool {
+        let isAnswer = frame.flags.contains(.acknowledgement)
+        switch kind {
+        case .settings: if !isAnswer { say(.settings, .acknowledgement) }
+        case .ping: if !isAnswer { say(.ping, .acknowledgement, payload) }
+        case .headers, .continuation: return takeHead(kind, frame, payload)
+        case .data:
+            guard let data = Self.content(frame, payload) else { return false }
+            answer += data.prefix(Self.answerBytes - answer.count)
+            if frame.flags.contains(.endStream) { isEnded = true }
+        case .reset: isEnded = true
+        case .priority, .pushPromise, .goAway, .windowUpdate, .priorityUpdate, nil: break
+        }
+        return true
+    }
+
+    /// Without padding.
+    private static func content(_ frame: FrameHead, _ payload: [UInt8]) -> ArraySlice<UInt8>? {
+        guard frame.flags.contains(.padded) else { return payload[...] }
+        guard let padding = payload.first, Int(padding) < payload.count else { return nil }
+        return payload[1..<payload.count - Int(padding)]
+    }
+
+    private mutating func takeHead(_ kind: FrameKind?, _ frame: FrameHead, _ payload: [UInt8]) -> Bool {
+        if kind == .headers {
+            guard let block = Self.content(frame, payload) else { return false }
+            head = Array(frame.flags.contains(.priority) ? block.dropFirst(5) : block)
+            endsWithHead = frame.flags.contains(.endStream)
+        } else {
+            head += payload
+        }
+        guard head.count <= Self.headBytes else { return false }
+        guard frame.flags.contains(.endHeaders) else { return true }
+        isEnded = isEnded || endsWithHead
+        return decode()
+    }
+
+    private mutating func decode() -> Bool {
+        let texts = UnsafeMutableRawPointer.allocate(byteCount: FieldDecoder.scratchCapacity, alignment: 1)
+        defer { texts.deallocate() }
+        let block = head
+        decoder.begin()
+        return block.withUnsafeBytes { block in
+            var position = 0
+            do throws(StreamError) {
+                while let field = try decoder.next(block, at: &position, texts) { take(field) }
+            } catch { return false }
+            return position == block.count
+        }
+    }
+
+    private mutating func take(_ field: StreamField) {
+        if field.role == .status {
+            let code = Int(String(decoding: field.value, as: UTF8.self)) ?? 0
+            if code >= 200 { status = code }
+        } else if field.name.isExactly("grpc-status") {
+            callStatus = Int(String(decoding: field.value, as: UTF8.self)) ?? 2
+        }
+    }
 
     private var result: ProbeResult? {
         guard let status else { return isEnded ? .closedWithoutResponse : nil }
@@ -100,54 +184,4 @@ final class ProbeCall {
             return .answered(isServing: answer.dropFirst(5).elementsEqual([0x08, 1]))
         }
     }
-
-    // What the library calls back with.
-
-    private static func call(_ context: UnsafeMutableRawPointer?) -> ProbeCall? {
-        context.map { Unmanaged<ProbeCall>.fromOpaque($0).takeUnretainedValue() }
-    }
-
-    private func take(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        if name.isExactly(":status") {
-            let code = Int(String(decoding: value, as: UTF8.self)) ?? 0
-            if code >= 200 { status = code }
-        } else if name.isExactly("grpc-status") {
-            callStatus = Int(String(decoding: value, as: UTF8.self)) ?? 2
-        }
-    }
-
-    private static var body: nghttp2_data_provider {
-        nghttp2_data_provider(source: nghttp2_data_source()) { _, _, buffer, limit, flags, _, context in
-            guard let call = ProbeCall.call(context), let buffer, let flags, call.unsent.count <= limit else {
-                return Int(NGHTTP2_ERR_CALLBACK_FAILURE.rawValue)
-            }
-            let count = call.unsent.count
-            buffer.update(from: call.unsent, count: count)
-            flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue
-            return count
-        }
-    }
-
-    // It lives as long as the process.
-    private nonisolated(unsafe) static let callbacks: OpaquePointer? = {
-        var callbacks: OpaquePointer?
-        guard nghttp2_session_callbacks_new(&callbacks) == 0 else { return nil }
-        nghttp2_session_callbacks_set_on_header_callback(callbacks) {
-            _, _, name, nameCount, value, valueCount, _, context in
-            ProbeCall.call(context)?.take(
-                UnsafeRawBufferPointer(start: name, count: nameCount),
-                UnsafeRawBufferPointer(start: value, count: valueCount))
-            return 0
-        }
-        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks) { _, _, _, data, count, context in
-            guard let call = ProbeCall.call(context), call.answer.count < ProbeCall.answerBytes else { return 0 }
-            call.answer += UnsafeBufferPointer(start: data, count: min(count, ProbeCall.answerBytes))
-            return 0
-        }
-        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, _, _, context in
-            ProbeCall.call(context)?.isEnded = true
-            return 0
-        }
-        return callbacks
-    }()
 }

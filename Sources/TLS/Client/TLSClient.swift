@@ -6,6 +6,7 @@ package final class TLSClient: @unchecked Sendable {
     private let name: String?
     /// Of the authorities in a file of their own, and of the certificate that is shown to servers.
     package let ends: [CertificateEnd]
+    private let secret: InstalledSecret?
 
     /// Reads and checks the files.
     package init(_ settings: TLSClientSettings) throws(TLSFailure) {
@@ -16,6 +17,22 @@ package final class TLSClient: @unchecked Sendable {
         }
         self.raw = raw
         name = settings.serverName
+        secret = nil
+    }
+
+    /// For servers that know the secret, and no others.
+    package init(_ secret: SharedSecret) throws(TLSFailure) {
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
+        gw_prepare_client(raw)
+        // Whoever shows a certificate instead is believed by nobody.
+        SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, nil)
+        do throws(TLSFailure) { self.secret = try InstalledSecret(secret, in: raw) } catch {
+            SSL_CTX_free(raw)
+            throw error
+        }
+        self.raw = raw
+        name = nil
+        ends = []
     }
 
     /// The same rules and files for servers of one name.
@@ -24,6 +41,7 @@ package final class TLSClient: @unchecked Sendable {
         raw = client.raw
         ends = client.ends
         self.name = name
+        secret = nil
     }
 
     deinit { SSL_CTX_free(raw) }

@@ -12,6 +12,7 @@ package final class TLSServer: @unchecked Sendable {
     package let speaksHTTP2: Bool
     /// Used by OpenSSL's callbacks for as long as a context lives.
     private let tickets: TicketKeys
+    private let secret: InstalledSecret?
 
     /// What connections begin with, before the client has named a server.
     var initial: OpaquePointer { contexts[0] }
@@ -52,6 +53,7 @@ package final class TLSServer: @unchecked Sendable {
         self.challenge = challenge == nil ? nil : contexts.last
         self.names = names
         self.tickets = tickets
+        secret = nil
         refusesUnknown = settings.unknownName == .refuse || certificates.isEmpty
         speaksHTTP2 = settings.speaksHTTP2
         let own = Unmanaged.passUnretained(self).toOpaque()
@@ -64,6 +66,23 @@ package final class TLSServer: @unchecked Sendable {
         gw_on_server_name(challenged, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
         SSL_CTX_set_alpn_select_cb(challenged, ChallengeCertificate.chooseProtocol, nil)
         SSL_CTX_set_client_hello_cb(initial, Self.lookForChallenge, own)
+    }
+
+    /// Lets in whoever knows the secret, and nobody else.
+    package init(_ secret: SharedSecret) throws(TLSFailure) {
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+        gw_prepare_server(context)
+        gw_give_no_tickets(context)
+        do throws(TLSFailure) { self.secret = try InstalledSecret(secret, in: context) } catch {
+            SSL_CTX_free(context)
+            throw error
+        }
+        contexts = [context]
+        challenge = nil
+        names = ServerNames()
+        tickets = TicketKeys()
+        refusesUnknown = false
+        speaksHTTP2 = false
     }
 
     deinit { for context in contexts { SSL_CTX_free(context) } }

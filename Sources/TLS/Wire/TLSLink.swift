@@ -18,7 +18,9 @@ package struct TLSLink: BitwiseCopyable {
         case failed
     }
 
-    private let ssl: OpaquePointer
+    let ssl: OpaquePointer
+
+    init(owning ssl: OpaquePointer) { self.ssl = ssl }
 
     /// The end that was dialled. Nil when memory is short.
     package init?(serving server: TLSServer, on wire: TLSWire) {

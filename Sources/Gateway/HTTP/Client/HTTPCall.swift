@@ -1,20 +1,14 @@
 /// A request of the gateway's own to a server on the web.
 package struct HTTPCall: Sendable {
-    package enum Method: String, Sendable {
-        case get = "GET"
-        case head = "HEAD"
-        case post = "POST"
-    }
-
     package typealias Field = (name: String, value: String)
 
-    package var method: Method
+    package var method: HTTPMethod
     package var address: WebAddress
     /// Beside Host, User-Agent, Connection and Content-Length.
     package var fields: [Field]
     package var body: [UInt8]
 
-    package init(_ method: Method, _ address: WebAddress, fields: [Field] = [], body: [UInt8] = []) {
+    package init(_ method: HTTPMethod, _ address: WebAddress, fields: [Field] = [], body: [UInt8] = []) {
         self.method = method
         self.address = address
         self.fields = fields
@@ -23,10 +17,17 @@ package struct HTTPCall: Sendable {
 
     /// As it goes to the server.
     var message: [UInt8] {
-        var head = "\(method.rawValue) \(address.target) HTTP/1.1\r\nHost: \(address.authority)\r\n"
+        Self.message(method, address.target, host: address.authority, fields: fields, body: body)
+    }
+
+    /// A whole request on a connection of its own.
+    package static func message(
+        _ method: HTTPMethod, _ target: String, host: String, fields: [Field] = [], body: [UInt8] = []
+    ) -> [UInt8] {
+        var head = "\(method.word) \(target) HTTP/1.1\r\nHost: \(host)\r\n"
         head += "User-Agent: gwnode\r\nConnection: close\r\n"
         for field in fields { head += "\(field.name): \(field.value)\r\n" }
-        if method == .post { head += "Content-Length: \(body.count)\r\n" }
+        if method == .post || method == .put { head += "Content-Length: \(body.count)\r\n" }
         return Array((head + "\r\n").utf8) + body
     }
 }

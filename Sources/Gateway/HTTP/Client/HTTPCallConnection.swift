@@ -3,87 +3,83 @@ import Posix
 import TLS
 
 /// A connection to a server that its thread waits for, with TLS or without, and with a deadline.
-struct HTTPCallConnection: ~Copyable {
-    /// Of plain text that is encrypted at a time.
+package struct HTTPCallConnection: ~Copyable {
     private static let pieceBytes = 16 << 10
-    private static let wireBytes = 64 << 10
 
     private let socket: FileDescriptor
     private let deadline: Instant
+    /// What the deadline was made of, for messages.
     private let limit: Nanoseconds
-    private var wire: TLSWire?
-    private var link: TLSLink?
+    private var session: TLSSession?
     /// Plain text that came with the end of the handshake.
     private var early: [UInt8] = []
     /// The server said that nothing more comes: with TLS by a word of it, as anybody on the way can end a connection.
     private(set) var hasEndedWell = false
+    /// Something came in answer.
+    package private(set) var hasReceived = false
 
-    /// - Parameters:
-    ///   - moment: until when to wait for the connection.
-    ///   - limit: what the deadline was made of, for messages.
-    init(
+    /// Connects to an address.
+    /// - Parameter moment: until when to wait for the connection.
+    package init(
         to address: SocketAddress, until moment: Instant, deadline: Instant, limit: Nanoseconds
     ) throws(HTTPCallFailure) {
         let socket: FileDescriptor
         do throws(SystemError) { socket = try Socket.startConnecting(to: address) } catch {
-            throw .unreachable(address, error.code)
+            throw .unreachable("\(address)", error.code)
         }
-        guard Self.wait(socket.raw, POLLOUT, until: moment) else { throw .unreachable(address, ETIMEDOUT) }
+        try self.init(socket, to: "\(address)", until: moment, deadline: deadline, limit: limit)
+    }
+
+    /// Connects to a socket of this machine.
+    package init(toUnix path: String, deadline: Instant, limit: Nanoseconds) throws(HTTPCallFailure) {
+        let socket: FileDescriptor
+        do throws(SystemError) { socket = try UnixSocket.startConnecting(to: path) } catch {
+            throw .unreachable(path, error.code)
+        }
+        try self.init(socket, to: path, until: deadline, deadline: deadline, limit: limit)
+    }
+
+    private init(
+        _ socket: consuming FileDescriptor, to place: String, until moment: Instant, deadline: Instant,
+        limit: Nanoseconds
+    ) throws(HTTPCallFailure) {
+        guard Self.wait(socket.raw, POLLOUT, until: moment) else { throw .unreachable(place, ETIMEDOUT) }
         let code = Socket.pendingError(socket.raw)
-        if code != 0 { throw .unreachable(address, code) }
+        if code != 0 { throw .unreachable(place, code) }
         self.socket = socket
         self.deadline = deadline
         self.limit = limit
     }
 
-    deinit { link?.free() }
-
     /// Shakes hands with the server, which has to be who it should be.
-    mutating func secure(_ client: TLSClient, address: IPAddress) throws(HTTPCallFailure) {
-        let made: TLSWire
-        do throws(TLSFailure) { made = try TLSWire(capacity: Self.wireBytes) } catch { throw .unusable(error) }
-        guard let link = TLSLink(dialling: address.description, as: client, on: made) else {
-            throw .unusable(TLSFailure("cannot set up TLS"))
-        }
-        (wire, self.link) = (made, link)
-        var received: [UInt8] = []
-        while true {
-            made.clear()
-            var (isDone, fault): (Bool, ServerFault?) = (false, nil)
-            received.withUnsafeBytes { bytes in
-                made.offer(bytes)
-                switch link.shakeHands() {
-                case .done: (isDone, fault) = (true, Self.decrypt(link, &early, &hasEndedWell))
-                case .waits: break
-                case .failed: fault = link.serverFault
-                }
-            }
-            // After a fault, the output is an alert for the server.
-            do throws(HTTPCallFailure) { try write(Array(made.output)) } catch { if fault == nil { throw error } }
-            if let fault { throw .notSecured(fault) }
-            if isDone { return }
+    package mutating func secure(_ session: TLSSession) throws(HTTPCallFailure) {
+        do throws(TLSFailure) { try session.begin() } catch { throw .unusable(error) }
+        try write(Self.output(of: session))
+        while session.state == .handshake {
+            let received: [UInt8]
             do throws(HTTPCallFailure) { received = try read() } catch {
                 // A server that closes what it did not read ends a handshake by a reset.
                 if case .lost(ECONNRESET) = error { throw .notSecured(.closed) }
                 throw error
             }
             if received.isEmpty { throw .notSecured(.closed) }
+            var text: [UInt8] = []
+            try decrypt(received, session, into: &text)
+            early += text
         }
+        self.session = session
     }
 
-    func send(_ bytes: [UInt8]) throws(HTTPCallFailure) {
-        guard let wire, let link else { return try write(bytes) }
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            wire.clear()
-            guard rest.prefix(Self.pieceBytes).withUnsafeBytes(link.write) else { throw .notSecured(link.serverFault) }
-            try write(Array(wire.output))
-            rest = rest.dropFirst(Self.pieceBytes)
-        }
+    package func send(_ bytes: [UInt8]) throws(HTTPCallFailure) {
+        guard let session else { return try write(bytes) }
+        do throws(TLSFailure) { try session.send(bytes) } catch { throw .notSecured(.other("\(error)")) }
+        try write(Self.output(of: session))
     }
 
     /// Waits for more, and adds it; false when nothing more comes.
     mutating func receive(_ input: inout [UInt8]) throws(HTTPCallFailure) -> Bool {
+        let count = input.count
+        defer { if input.count > count { hasReceived = true } }
         if !early.isEmpty {
             input += early
             early = []
@@ -91,37 +87,38 @@ struct HTTPCallConnection: ~Copyable {
         }
         while !hasEndedWell {
             let bytes = try read()
-            guard let wire, let link else {
+            guard let session else {
                 input += bytes
                 hasEndedWell = bytes.isEmpty
                 return !bytes.isEmpty
             }
             if bytes.isEmpty { return false }
-            let count = input.count
-            let fault = bytes.withUnsafeBytes { bytes in
-                wire.clear()
-                wire.offer(bytes)
-                return Self.decrypt(link, &input, &hasEndedWell)
-            }
-            if let fault { throw .notSecured(fault) }
+            try decrypt(bytes, session, into: &input)
             if input.count > count { return true }
         }
         return false
     }
 
-    /// Adds what was offered to the wire to `text`.
-    private static func decrypt(_ link: TLSLink, _ text: inout [UInt8], _ hasEnded: inout Bool) -> ServerFault? {
-        var part = [UInt8](repeating: 0, count: pieceBytes)
-        while true {
-            switch part.withUnsafeMutableBytes({ link.read(into: $0) }) {
-            case .bytes(let count): text += part[..<count]
-            case .nothing: return nil
-            case .end:
-                hasEnded = true
-                return nil
-            case .failed: return link.serverFault
-            }
+    /// Decrypts what came, and sends what TLS answers to it.
+    private mutating func decrypt(
+        _ bytes: [UInt8], _ session: TLSSession, into text: inout [UInt8]
+    ) throws(HTTPCallFailure) {
+        var plain: [UInt8] = []
+        let failure = bytes.withUnsafeBytes { bytes -> TLSFailure? in
+            do throws(TLSFailure) { try session.receive(bytes) { plain += $0 } } catch { return error }
+            return nil
         }
+        text += plain
+        hasEndedWell = session.state == .closed
+        // After a fault, the output is an alert for the server.
+        do throws(HTTPCallFailure) { try write(Self.output(of: session)) } catch { if failure == nil { throw error } }
+        if let failure { throw .notSecured(session.serverFault ?? .other("\(failure)")) }
+    }
+
+    private static func output(of session: TLSSession) -> [UInt8] {
+        var output: [UInt8] = []
+        session.takeOutput { output += $0 }
+        return output
     }
 
     private func write(_ bytes: [UInt8]) throws(HTTPCallFailure) {

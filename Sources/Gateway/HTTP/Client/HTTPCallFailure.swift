@@ -17,7 +17,7 @@ package enum HTTPCallFailure: Error, Hashable, Sendable, CustomStringConvertible
     case system(SystemError)
     case unknownHost(String, reason: String)
     /// No address of the host takes a connection; the error of the last one.
-    case unreachable(SocketAddress, Int32)
+    case unreachable(String, Int32)
     case lost(Int32)
     case timedOut(after: Nanoseconds)
     case notSecured(ServerFault)
@@ -43,7 +43,7 @@ package enum HTTPCallFailure: Error, Hashable, Sendable, CustomStringConvertible
         case .timedOut(let time): "no complete answer within \(time.count / 1_000_000_000) s"
         case .notSecured(let fault): "\(fault)"
         case .noHTTP(let fault): "it does not speak HTTP: \(fault.reason)"
-        case .closedEarly: "it closed the connection before the answer was complete"
+        case .closedEarly: "it closed the connection before the response was complete"
         case .tooLong(let limit): "its answer has more than \(limit) bytes"
         }
     }

@@ -17,7 +17,6 @@ package struct HTTPClient: Sendable {
 
     /// Of one address, while there are others.
     private static let connectTime = Nanoseconds.seconds(3)
-    private static let interimResponses = 8
 
     private let authority: String?
     private let limits: Limits
@@ -64,71 +63,16 @@ package struct HTTPClient: Sendable {
     ) throws(HTTPCallFailure) -> HTTPAnswer {
         let address = SocketAddress(ip: ip, port: call.address.place.port)
         var connection = try HTTPCallConnection(to: address, until: moment, deadline: deadline, limit: limits.time)
-        if call.address.isSecure { try connection.secure(try rules(for: call.address.place.host), address: ip) }
+        if call.address.isSecure { try connection.secure(try session(with: call.address.place.host, at: ip)) }
         try connection.send(call.message)
-        return try receive(call.method, &connection)
+        return try connection.receiveAnswer(to: call.method, bodyLimit: limits.bodyBytes)
     }
 
-    private func rules(for host: String) throws(HTTPCallFailure) -> TLSClient {
+    private func session(with host: String, at ip: IPAddress) throws(HTTPCallFailure) -> TLSSession {
         let name = IPAddress(host) == nil ? host : nil
         do throws(TLSFailure) {
-            return try TLSClient(TLSClientSettings(authority: authority, serverName: name))
+            let client = try TLSClient(TLSClientSettings(authority: authority, serverName: name))
+            return try TLSSession(dialling: ip.description, as: client)
         } catch { throw .unusable(error) }
-    }
-
-    private func receive(
-        _ method: HTTPCall.Method, _ connection: inout HTTPCallConnection
-    ) throws(HTTPCallFailure) -> HTTPAnswer {
-        let fields = FieldTable()
-        var progress = ParseProgress()
-        var input: [UInt8] = []
-        var interim = 0
-        while true {
-            let parsed = input.withUnsafeBytes {
-                ResponseParser.parse($0, to: method == .head ? .head : .get, fields: fields, progress: &progress)
-            }
-            switch parsed {
-            case .incomplete: guard try connection.receive(&input) else { throw .closedEarly }
-            case .invalid(let fault): throw .noHTTP(fault)
-            case .complete(let head) where head.traits.isInterim:
-                interim += 1
-                guard head.traits.status != 101 else { throw .noHTTP(.unexpectedSwitch) }
-                guard interim <= Self.interimResponses else { throw .noHTTP(.tooManyInterimResponses) }
-                input.removeFirst(head.byteCount)
-                progress = ParseProgress()
-            case .complete(let head):
-                func text(_ slice: ByteSlice) -> String { String(decoding: input[slice.range], as: UTF8.self) }
-                var answer = HTTPAnswer(status: Int(head.traits.status))
-                for index in 0..<head.fieldCount {
-                    answer.fields.append((text(fields[index].name), text(fields[index].value)))
-                }
-                answer.body = try receiveBody(head.traits.framing, Array(input[head.byteCount...]), &connection)
-                return answer
-            }
-        }
-    }
-
-    private func receiveBody(
-        _ framing: BodyFraming, _ early: [UInt8], _ connection: inout HTTPCallConnection
-    ) throws(HTTPCallFailure) -> [UInt8] {
-        var decoder = BodyDecoder(framing, from: .backend)
-        var (input, body): ([UInt8], [UInt8]) = (early, [])
-        while true {
-            let decoded = input.withUnsafeMutableBytes { bytes in
-                Result { () throws(HTTPFault) in try decoder.decode(bytes) }
-            }
-            let progress: BodyProgress
-            switch decoded {
-            case .success(let found): progress = found
-            case .failure(let fault): throw .noHTTP(fault)
-            }
-            body += input[progress.data]
-            guard body.count <= limits.bodyBytes else { throw .tooLong(limit: limits.bodyBytes) }
-            if progress.isComplete { return body }
-            input.removeFirst(progress.consumed)
-            if try connection.receive(&input) { continue }
-            guard decoder.isUntilClose, connection.hasEndedWell else { throw .closedEarly }
-            return body
-        }
     }
 }

@@ -1,23 +1,28 @@
-import CNGHTTP2
 import Posix
 
-/// One end of a connection of HTTP/2 that hears the input of a fuzz target.
+/// One end of a connection of HTTP/2 that hears the input of a fuzz target. What it says is read by another decoder.
 struct FrameTalk: ~Copyable {
     let store: UnsafeMutablePointer<StreamStore>
     let carrier: UnsafeMutablePointer<Carrier>
-    private var hasEnded = false
+    private var decoder = FieldDecoder()
+    private var block: [UInt8] = []
 
     init(isServing: Bool) {
         store = .allocate(capacity: 1)
         store.initialize(to: StreamStore(capacity: 1, memory: MemoryLimits()))
         carrier = .allocate(capacity: 1)
         carrier.initialize(to: Carrier(Slot(0), isServing: isServing, headBytes: 4096, store: store))
+        if isServing {
+            ServingSession.begin(carrier, streams: 10)
+        } else {
+            carrier.pointee.phase = .greeting
+            DiallingSession.begin(carrier)
+            store.pointee.pool.removeFirst(ConnectionPreface.text.utf8CodeUnitCount, of: &carrier.pointee.output)
+        }
     }
 
     /// Takes `input` in pieces, whose size the first byte says; `take` gets each stream that has news.
-    mutating func receive(
-        _ input: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>, OpaquePointer) -> Void
-    ) {
+    mutating func receive(_ input: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>) -> Void) {
         Input.withCopy(UnsafeRawBufferPointer(rebasing: input.dropFirst())) { copy in
             let step = max(1, Int(input[0]) * input.count / 256)
             for start in stride(from: 0, to: copy.count, by: step) {
@@ -28,30 +33,70 @@ struct FrameTalk: ~Copyable {
     }
 
     mutating func receive(
-        piece: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>, OpaquePointer) -> Void
+        piece: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>) -> Void
     ) {
-        guard !hasEnded, let session = carrier.pointee.session else { return }
-        let start = piece.baseAddress?.assumingMemoryBound(to: UInt8.self)
-        hasEnded = nghttp2_session_mem_recv(session, start, piece.count) < 0
-        while let channel = store.pointee.popReady() { take(channel, session) }
-        send(session)
-        while let channel = store.pointee.popReady() { take(channel, session) }
+        guard carrier.pointee.isSpeaking else { return }
+        do throws(StreamError) { try FrameReader.read(piece, carrier) } catch {
+            FrameWriter.sayFarewell(carrier.pointee.lastTaken, error, to: carrier)
+        }
+        while let channel = store.pointee.popReady() { take(channel) }
+        send()
+        while let channel = store.pointee.popReady() { take(channel) }
+        check(carrier.pointee.openStreams >= 0 && carrier.pointee.window.size > 0, "streams that were never open")
     }
 
-    private mutating func send(_ session: OpaquePointer) {
+    private mutating func send() {
         while true {
-            store.pointee.outputCount = 0
-            var frame: UnsafePointer<UInt8>?
-            let count = nghttp2_session_mem_send(session, &frame)
-            if count < 0 { hasEnded = true }
-            if count <= 0, store.pointee.outputCount == 0 { return }
+            FrameWriter.writeWaiting(carrier)
+            if carrier.pointee.output.isEmpty { break }
+            checkFrames(carrier.pointee.output.bytes)
+            carrier.pointee.passedBytes += UInt64(carrier.pointee.output.count)
+            store.pointee.pool.giveBack(&carrier.pointee.output)
+        }
+        if carrier.pointee.fault != nil { carrier.pointee.isSpeaking = false }
+    }
+
+    /// Whole frames of a right length, and heads that can be decompressed.
+    private mutating func checkFrames(_ output: UnsafeRawBufferPointer) {
+        var position = 0
+        while position < output.count {
+            check(position + FrameHead.byteCount <= output.count, "a part of a frame's head")
+            let head = FrameHead(UnsafeRawBufferPointer(rebasing: output[position...]))
+            position += FrameHead.byteCount
+            check(head.length <= min(FrameHead.longestPayload, output.count - position), "a frame of a wrong length")
+            let payload = output[position..<position + head.length]
+            position += head.length
+            if head.kind == FrameKind.goAway.rawValue { carrier.pointee.isSpeaking = false }
+            guard head.kind == FrameKind.headers.rawValue || head.kind == FrameKind.continuation.rawValue else {
+                continue
+            }
+            block += payload
+            if head.flags.contains(.endHeaders) { checkHead() }
+        }
+    }
+
+    private mutating func checkHead() {
+        let texts = UnsafeMutableRawPointer.allocate(byteCount: FieldDecoder.scratchCapacity, alignment: 1)
+        defer {
+            texts.deallocate()
+            block = []
+        }
+        var position = 0
+        decoder.begin()
+        block.withUnsafeBytes { block in
+            do throws(StreamError) {
+                while let field = try decoder.next(block, at: &position, texts) {
+                    check(field.isSound, "a field with characters that it may not have")
+                }
+            } catch { fatalError("a head that can not be decompressed") }
+            check(position == block.count, "a part of a field")
         }
     }
 
     consuming func end() {
-        if let session = carrier.pointee.session { nghttp2_session_del(session) }
         while let channel = carrier.pointee.firstStream { store.pointee.remove(channel) }
-        if let head = carrier.pointee.head { store.pointee.giveBack(head) }
+        store.pointee.forget(&carrier.pointee)
+        decoder.deallocate()
         carrier.deallocate()
         store.deinitialize(count: 1)
         store.deallocate()

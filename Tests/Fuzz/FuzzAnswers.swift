@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Posix
 
 /// Frames of a backend that has four requests. What comes out of a stream is interim heads and one final one to the parser of HTTP/1.1,
@@ -8,17 +7,14 @@ func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: false)
     let (store, carrier) = (talk.store, talk.carrier)
-    carrier.pointee.phase = .greeting
-    guard let session = DiallingSession.make(carrier) else { fatalError("no session") }
-    carrier.pointee.session = session
-    for request in requests { submit(request, session, carrier) }
+    for request in requests { submit(request, carrier) }
     let fields = FieldTable()
-    talk.receive(UnsafeRawBufferPointer(start: data, count: size)) { channel, session in
+    talk.receive(UnsafeRawBufferPointer(start: data, count: size)) { channel in
         if channel.pointee.answer.isBegun, !channel.pointee.text.isEmpty {
             checkAnswer(channel, fields)
             store.pointee.pool.giveBack(&channel.pointee.text)
         }
-        nghttp2_session_consume(session, channel.pointee.id, channel.pointee.data.bytes.count)
+        StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
         store.pointee.pool.giveBack(&channel.pointee.data)
         check(channel.pointee.inputTrailer.bytes.count <= 2 * TrailerSection.maximumBytes, "endless trailers")
         if channel.pointee.flags.contains(.gone) { store.pointee.remove(channel) }
@@ -35,7 +31,7 @@ private let requests: [StaticString] = [
     "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n",
 ]
 
-private func submit(_ text: StaticString, _ session: OpaquePointer, _ carrier: UnsafeMutablePointer<Carrier>) {
+private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<Carrier>) {
     let store = carrier.pointee.store
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     guard let head = BackendRequest(bytes, isSecure: false, into: &store.pointee.fields) else {
@@ -47,10 +43,10 @@ private func submit(_ text: StaticString, _ session: OpaquePointer, _ carrier: U
     channel.pointee.flags.insert(.wantsReceive)
     store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<5]), to: &channel.pointee.output)
     channel.pointee.flags.insert(.outputEnded)
-    var provider = StreamCalls.provider(channel)
-    channel.pointee.id = nghttp2_submit_request(
-        session, nil, store.pointee.fields.fields, store.pointee.fields.count, &provider, channel)
-    check(channel.pointee.id > 0, "a request that can not be sent")
+    store.pointee.open(channel, as: carrier.pointee.nextStream)
+    carrier.pointee.nextStream += 2
+    FrameWriter.writeHead(on: channel, isEnd: false)
+    store.pointee.wait(channel)
 }
 
 private func checkAnswer(_ channel: UnsafeMutablePointer<StreamChannel>, _ fields: borrowing FieldTable) {

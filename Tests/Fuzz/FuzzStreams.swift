@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Posix
 
 /// Frames of a client of HTTP/2. Each request that comes out is one request to the parser of HTTP/1.1 and nothing more, or none at
@@ -7,15 +6,14 @@ import Posix
 func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: true)
-    let (store, carrier) = (talk.store, talk.carrier)
-    carrier.pointee.session = ServingSession.make(carrier, streams: 10, headBytes: 4096)
+    let store = talk.store
     let fields = FieldTable()
-    func take(_ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer) {
+    func take(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.gone) { return store.pointee.remove(channel) }
         guard !channel.pointee.text.isEmpty else { return }
         checkRequest(channel, fields)
         store.pointee.pool.giveBack(&channel.pointee.text)
-        answer(channel, session, store)
+        answer(channel, store)
     }
     let preface = ConnectionPreface.text
     talk.receive(piece: UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount), take)
@@ -41,9 +39,7 @@ private func checkRequest(_ channel: UnsafeMutablePointer<StreamChannel>, _ fiel
     }
 }
 
-private func answer(
-    _ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer, _ store: UnsafeMutablePointer<StreamStore>
-) {
+private func answer(_ channel: UnsafeMutablePointer<StreamChannel>, _ store: UnsafeMutablePointer<StreamStore>) {
     let text: StaticString = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: now\r\n\r\n"
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     let form = channel.pointee.form
@@ -52,12 +48,8 @@ private func answer(
     }
     check(head.byteCount == bytes.count, "another end of the head")
     channel.pointee.flags.insert([.outputEnded, .closing])
-    let (fields, count) = (store.pointee.fields.fields, store.pointee.fields.count)
-    if case .complete = head.body {
-        nghttp2_submit_response(session, channel.pointee.id, fields, count, nil)
-    } else {
-        store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<2]), to: &channel.pointee.output)
-        var provider = StreamCalls.provider(channel)
-        nghttp2_submit_response(session, channel.pointee.id, fields, count, &provider)
-    }
+    if case .complete = head.body { return FrameWriter.writeHead(on: channel, isEnd: true) }
+    FrameWriter.writeHead(on: channel, isEnd: false)
+    store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<2]), to: &channel.pointee.output)
+    store.pointee.wait(channel)
 }

@@ -4,8 +4,7 @@ compiled=$1
 mkdir -p "$compiled/modules"
 cat > "$compiled/modules/module.modulemap" <<MAP
 module CLinux { header "$PWD/Sources/CLinux/include/CLinux.h" export * }
-module CNGHTTP2 { header "$PWD/Sources/CNGHTTP2/shim.h" link "nghttp2" export * }
-module COpenSSL { header "$PWD/Sources/COpenSSL/shim.h" link "crypto" export * }
+module COpenSSL { header "$PWD/Sources/COpenSSL/shim.h" header "$PWD/Sources/COpenSSL/wire.h" link "crypto" export * }
 MAP
 
 swift_flags=(-swift-version 6 -wmo -parse-as-library -package-name gwnode -I "$compiled/modules"
@@ -19,7 +18,7 @@ compile_posix() {
         clang -O1 -g -I Sources/CLinux/include -c "$source" -o "$compiled/$(basename "$source").o"
     done
     swiftc "${swift_flags[@]}" "$@" -module-name Posix -emit-module \
-        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/*.swift -o "$compiled/Posix.o"
+        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/{,Coding/}*.swift -o "$compiled/Posix.o"
 }
 
 # compile_http NAME FLAG… FILE…

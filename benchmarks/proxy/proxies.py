@@ -10,6 +10,7 @@ SUITES = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SH
 
 
 def nginx(directory, name, port, processor, server, secure_port=None):
+    """`server` has the parts of its file: `body`, and if there are any `modules`, `upstream` in front of it and `more` behind it."""
     paths = "".join(
         f"{module}_temp_path {directory}/{name}-{module}; "
         for module in ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"])
@@ -20,7 +21,7 @@ def nginx(directory, name, port, processor, server, secure_port=None):
         f"ssl_session_tickets off; ssl_session_cache off; ssl_conf_command Ciphersuites {SUITES}; "
         "ssl_ecdh_curve X25519:prime256v1:secp384r1; ")
     open(f"{directory}/{name}.conf", "w").write(
-        f"daemon off; worker_processes 1; worker_rlimit_nofile 20000; pid {directory}/{name}.pid;\n"
+        f"{server.get('modules', '')}daemon off; worker_processes 1; worker_rlimit_nofile 20000; pid {directory}/{name}.pid;\n"
         f"error_log {directory}/{name}.log;\nevents {{ worker_connections 16384; }}\n"
         f"http {{ access_log off; keepalive_requests 1000000000; keepalive_timeout 600s; tcp_nodelay on; sendfile on; "
         f"{paths}{upstream} server {{ listen 127.0.0.1:{port} backlog=4096; {secure}{server['body']} }} "
@@ -61,13 +62,16 @@ def start_backend(directory, address=None):
     return backend
 
 
-def start_nginx(directory, backend):
+def start_nginx(directory, backend, modules="", settings="", policy=""):
+    """`settings` are those for all servers, and `policy` is what it does with each request before it sends it on."""
     upstream = f"upstream b {{ server 127.0.0.1:{backend}; keepalive 1024; keepalive_requests 1000000000; }}"
     body = (
-        "location / { proxy_pass http://b; proxy_http_version 1.1; proxy_set_header Connection \"\"; "
+        f"location / {{ {policy} "
+        "proxy_pass http://b; proxy_http_version 1.1; proxy_set_header Connection \"\"; "
         "proxy_set_header Host $host; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; "
         "proxy_set_header X-Forwarded-Proto $scheme; }")
-    return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, {"upstream": upstream, "body": body}, free_port())
+    server = {"modules": modules, "upstream": f"{upstream} {settings}", "body": body}
+    return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port())
 
 
 def start_haproxy(directory, backend, calls, pipe_bytes=None):
@@ -92,10 +96,10 @@ PLAIN_ROUTE = {"path": "/", "upstream": "app"}
 
 
 def start_gwnode(
-    parent, backend, binary, engine="auto", access_log=False, routes=(PLAIN_ROUTE,), calls=None, more=None
+    parent, backend, binary, engine="auto", access_log=False, routes=(PLAIN_ROUTE,), calls=None, more=None, limits=None
 ):
     """`calls` is the port of a backend for gRPC; without one, HTTP/2 is only there with TLS. `more` are further keys of the
-    gateway file."""
+    gateway file, `limits` those of the node file."""
     name = "gwnode-epoll" if engine == "epoll" else "gwnode"
     if access_log:
         name += "-log"
@@ -110,6 +114,8 @@ def start_gwnode(
     }
     if access_log:
         node["accessLog"] = {"to": "file", "path": f"{directory}/access.log"}
+    if limits:
+        node["limits"] = limits
     gateway = {
         "listeners": [{"name": "web", "port": port}, {"name": "secure", "port": secure_port, "tls": {
             "certificates": [{"certificate": f"{parent}/bench.crt", "key": f"{parent}/bench.key"}],
@@ -155,7 +161,14 @@ def start_keeper(program):
     return Server("keeper", port, PROXY_PROCESSOR, [program, str(port)], streams_port=port)
 
 
-def start_envoy(directory, backend, calls, binary):
+def start_caller(directory, program, calls):
+    port = free_port()
+    command = [program, str(port), str(calls), f"{directory}/bench.crt", f"{directory}/bench.key"]
+    return Server("floor-calls", port, PROXY_PROCESSOR, command, secure_port=port)
+
+
+def start_envoy(directory, backend, calls, binary, policies=()):
+    """`policies` are HTTP filters by name."""
     port, secure_port = free_port(), free_port()
     address = lambda port: {"socket_address": {"address": "127.0.0.1", "port_value": port}}
     manager = {
@@ -166,7 +179,7 @@ def start_envoy(directory, backend, calls, binary):
             {"name": "v", "domains": ["*"], "routes": [
                 {"match": {"prefix": "/bench.Calls/"}, "route": {"cluster": "c"}},
                 {"match": {"prefix": "/"}, "route": {"cluster": "b"}}]}]},
-        "http_filters": [{"name": "envoy.filters.http.router", "typed_config": {
+        "http_filters": [*({"name": name, "typed_config": terms} for name, terms in policies), {"name": "envoy.filters.http.router", "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.filters.http.router.v3.Router"}}],
     }
     limits = {"thresholds": [{"max_connections": 4096, "max_pending_requests": 4096, "max_requests": 4096}]}
@@ -195,10 +208,10 @@ def start_envoy(directory, backend, calls, binary):
                    "--use-dynamic-base-id"], secure_port)
 
 
-def start_caddy(directory, backend, binary):
+def start_caddy(directory, backend, binary, policy=""):
     port = free_port()
     open(f"{directory}/Caddyfile", "w").write(
-        f"{{\n  admin off\n  auto_https off\n}}\nhttp://:{port} {{\n  bind 127.0.0.1\n"
+        f"{{\n  admin off\n  auto_https off\n}}\nhttp://:{port} {{\n  bind 127.0.0.1\n{policy}"
         f"  reverse_proxy 127.0.0.1:{backend} {{\n    transport http {{\n      keepalive_idle_conns_per_host 1024\n"
         "    }\n  }\n}\n")
     return Server("caddy", port, PROXY_PROCESSOR,

@@ -41,6 +41,8 @@ def report(figures):
         scenario, peers = name.rsplit("_", 1)
         ratios[name] = ratio(figures, "gwnode", *measure)
         ratios[f"{scenario}_epoll_{peers}"] = ratio(figures, "gwnode-epoll", *measure)
+    for peer in ["haproxy", "envoy"]:
+        ratios[f"floor_grpc_{peer}"] = ratio(figures, "floor-calls", "grpc", "cpu", [peer])
     ratios["floor_body1m_best"] = ratio(figures, "floor-splice", *RATIOS["body1m_best"])
     # What it costs that every request is logged.
     ratios["access_log_cost"] = ratio(figures, "gwnode-log", "cpu64", "cpu", ["gwnode"])

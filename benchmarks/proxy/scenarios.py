@@ -49,8 +49,11 @@ ONLY = {
     "floor": FLOOR_SCENARIOS,
     "floor-epoll": FLOOR_SCENARIOS,
     "floor-splice": ["body1m"],
+    "floor-calls": ["grpc"],
     "keeper": [],
 }
+# They do not speak HTTP/1.1.
+STREAMS_ALONE = ["keeper", "floor-calls"]
 # Over TLS, which of the others nginx and HAProxy have. Nobody gives tickets, so that every handshake is a full one.
 SECURED = ["tls", "tls1m", "handshake", *STREAMS]
 # It has one call a connection to the backend, and fails some of so many.

@@ -28,11 +28,13 @@ class Server:
         self.process = subprocess.Popen(
             ["taskset", "-c", processor, *command], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
-    def wait(self):
+    def wait(self, field="X-Bench: 1"):
+        """Until it answers a request with `field`."""
         for _ in range(200):
             try:
                 with socket.create_connection(("127.0.0.1", self.port), 1) as connection:
-                    connection.sendall(b"GET / HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n")
+                    head = f"GET / HTTP/1.1\r\nHost: bench\r\n{field or 'X-Bench: 1'}\r\nConnection: close\r\n\r\n"
+                    connection.sendall(head.encode())
                     if b" 200 " in connection.recv(4096):
                         return
             except OSError:

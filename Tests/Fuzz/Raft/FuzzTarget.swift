@@ -52,7 +52,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         let disk = FileInMemory(files: ["/wal/00000000000000000001.wal": input, "/wal/newest": newest + seal])
         var replay = LogReplay()
         _ = try? WriteAheadLog.recover("/wal", disk: disk, incarnation: 1, into: &replay)
-        var reader = ByteReader(input)
+        var reader = BinaryReader(input)
         while let record = try? reader.readLogRecord() {
             if (try? replay.add(record)) == nil { return }
         }
@@ -63,7 +63,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         let store = SnapshotStore(
             disk: FileInMemory(files: [path: input]), directory: "/snapshots", incarnation: 1)
         _ = try? store.load()
-        var reader = ByteReader(input)
+        var reader = BinaryReader(input)
         _ = try? reader.readMembership()
     }
 }

@@ -1,26 +1,33 @@
-import CNGHTTP2
+/// The fields of one message on their way into HTTP/2. Names and values stay where they are.
+package struct FieldVector {
+    struct Field {
+        var name: UnsafeRawBufferPointer
+        var value: UnsafeRawBufferPointer
+    }
 
-/// The fields of one message as libnghttp2 takes them. Names and values stay where they are.
-struct FieldVector {
-    private var storage = UnsafeMutableBufferPointer<nghttp2_nv>.allocate(capacity: 256)
+    private var storage = UnsafeMutableBufferPointer<Field>.allocate(capacity: 256)
     private(set) var count = 0
+    private var textBytes = 0
 
-    func deallocate() { storage.deallocate() }
+    package init() {}
 
-    var fields: UnsafePointer<nghttp2_nv>? { UnsafePointer(storage.baseAddress) }
-
-    @inline(__always)
-    mutating func clear() { count = 0 }
+    package func deallocate() { storage.deallocate() }
 
     @inline(__always)
-    mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+    subscript(index: Int) -> Field { storage[index] }
+
+    /// For the fields compressed, at most.
+    package var roomForHead: Int { textBytes + (count + 1) * FieldEncoder.overhead }
+
+    @inline(__always)
+    package mutating func clear() { (count, textBytes) = (0, 0) }
+
+    @inline(__always)
+    package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if count == storage.count { grow() }
-        (storage.baseAddress! + count).initialize(
-            to: nghttp2_nv(
-                name: UnsafeMutablePointer(mutating: name.baseAddress?.assumingMemoryBound(to: UInt8.self)),
-                value: UnsafeMutablePointer(mutating: value.baseAddress?.assumingMemoryBound(to: UInt8.self)),
-                namelen: name.count, valuelen: value.count, flags: 0))
-        count += 1
+        (storage.baseAddress! + count).initialize(to: Field(name: name, value: value))
+        count &+= 1
+        textBytes &+= name.count &+ value.count
     }
 
     @inline(__always)
@@ -32,22 +39,19 @@ struct FieldVector {
         add(name, UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount))
     }
 
-    mutating func replaceFirst(_ name: StaticString, _ value: StaticString) {
-        let all = count
-        count = 0
-        add(name, value)
-        count = all
-    }
-
-    /// Of a field that was added without one.
+    /// Of a field that was added before.
     mutating func setValue(_ value: UnsafeRawBufferPointer, at index: Int) {
         precondition(index < count, "the field was added before")
-        storage[index].value = UnsafeMutablePointer(mutating: value.baseAddress?.assumingMemoryBound(to: UInt8.self))
-        storage[index].valuelen = value.count
+        textBytes += value.count - storage[index].value.count
+        storage[index].value = value
+    }
+
+    mutating func setValue(_ value: StaticString, at index: Int) {
+        setValue(UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount), at: index)
     }
 
     private mutating func grow() {
-        let larger = UnsafeMutableBufferPointer<nghttp2_nv>.allocate(capacity: 2 * storage.count)
+        let larger = UnsafeMutableBufferPointer<Field>.allocate(capacity: 2 * storage.count)
         _ = larger.update(fromContentsOf: storage)
         storage.deallocate()
         storage = larger

@@ -88,7 +88,7 @@ struct ReplyHead {
     private mutating func decideTunnel(_ key: WebSocketKey?, _ fields: inout FieldVector) {
         if status == 101, key?.isAccepted(by: accept) == true {
             (status, body) = (200, .tunnel)
-            fields.replaceFirst(":status", "200")
+            fields.setValue("200", at: 0)
         } else {
             (status, body) = (502, .complete)
             fields.clear()

@@ -4,7 +4,7 @@ import Glibc
 /// the pieces of a cookie one field, a WebSocket (RFC 8441) an upgrade, and a body whose length is not stated is chunked.
 ///
 /// The result is parsed like any other request. So both versions obey the same rules and limits.
-/// libnghttp2 has checked names and values before: no byte of them can end a line.
+/// `HeadRules` has checked names and values before: no byte of them can end a line.
 package struct StreamedRequest {
     /// What follows the head, and how it is answered.
     package struct Form: Hashable, Sendable {
@@ -88,10 +88,7 @@ package struct StreamedRequest {
     }
 
     private mutating func write(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        text.write(name)
-        text.write(": ")
-        text.write(value)
-        text.write("\r\n")
+        text.write(field: name, value)
     }
 
     private mutating func keep(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {

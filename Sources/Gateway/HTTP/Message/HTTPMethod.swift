@@ -2,6 +2,9 @@
 package enum HTTPMethod: UInt8, Sendable, CaseIterable {
     case get, head, post, put, delete, options, patch, connect, trace, other
 
+    /// As requests name it.
+    package var word: String { "\(self)".uppercased() }
+
     /// Whether a request may be repeated when its first attempt was lost, RFC 9110 section 9.2.2.
     package var isIdempotent: Bool {
         switch self {

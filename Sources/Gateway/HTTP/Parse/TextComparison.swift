@@ -1,9 +1,21 @@
 import Glibc
 
 extension UnsafeRawBufferPointer {
-    /// Whether a part of it is `text`, in any case of ASCII letters. Both have to be of one length.
+    /// Whether a part of it is `text`, in any case of ASCII letters.
     func equals(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
-        for (index, byte) in zip(range, text) where self[index].lowercased != byte.lowercased { return false }
+        guard range.count == text.count else { return false }
+        guard let own = baseAddress, let its = text.baseAddress else { return true }
+        var index = 0
+        while index &+ 8 <= text.count {
+            let word = own.loadUnaligned(fromByteOffset: range.lowerBound &+ index, as: UInt64.self)
+            let wanted = its.loadUnaligned(fromByteOffset: index, as: UInt64.self)
+            guard word == wanted || word.lowercased == wanted.lowercased else { return false }
+            index &+= 8
+        }
+        while index < text.count {
+            guard self[range.lowerBound &+ index].lowercased == text[index].lowercased else { return false }
+            index &+= 1
+        }
         return true
     }
 
@@ -46,4 +58,14 @@ extension UInt8 {
 
     @inline(__always)
     var lowercased: UInt8 { self >= 0x41 && self <= 0x5a ? self | 0x20 : self }
+}
+
+extension UInt64 {
+    /// The same of eight bytes: each capital letter gets what it lacks to the small one.
+    @inline(__always)
+    var lowercased: UInt64 {
+        let seven = self & 0x7f7f_7f7f_7f7f_7f7f
+        let letters = (seven &+ 0x3f3f_3f3f_3f3f_3f3f) & ~(seven &+ 0x2525_2525_2525_2525)
+        return self | (letters & ~self & 0x8080_8080_8080_8080) &>> 2
+    }
 }

@@ -32,6 +32,24 @@ struct HeadOutput {
         end &+= bytes.count
     }
 
+    /// Writes a line, or nothing of it.
+    @inline(__always)
+    mutating func write(field name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        guard let base = buffer.baseAddress, name.count &+ value.count &+ 4 <= buffer.count &- end else {
+            overflowed = true
+            return
+        }
+        var target = base + end
+        if let source = name.baseAddress { target.copyMemory(from: source, byteCount: name.count) }
+        target += name.count
+        target.storeBytes(of: 0x203a, as: UInt16.self)
+        target += 2
+        if let source = value.baseAddress { target.copyMemory(from: source, byteCount: value.count) }
+        target += value.count
+        target.storeBytes(of: 0x0a0d, as: UInt16.self)
+        end &+= name.count &+ value.count &+ 4
+    }
+
     @inline(__always)
     mutating func write(_ slice: ByteSlice, of source: UnsafeRawBufferPointer) {
         write(slice.start..<slice.end, of: source)

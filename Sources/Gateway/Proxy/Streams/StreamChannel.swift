@@ -1,5 +1,3 @@
-import CNGHTTP2
-
 /// One stream of HTTP/2, which its worker takes for a connection of HTTP/1.1 with one request on it.
 struct StreamChannel {
     struct Flags: OptionSet {
@@ -22,8 +20,8 @@ struct StreamChannel {
         static let awaitsSent = Flags(rawValue: 1 << 8)
         /// The worker has sent all that it has to send.
         static let outputEnded = Flags(rawValue: 1 << 9)
-        /// The library asks for bytes only when it is told that there are some.
-        static let deferred = Flags(rawValue: 1 << 10)
+        /// Linked in its carrier's list of those that have something to send.
+        static let waiting = Flags(rawValue: 1 << 10)
         /// The worker is done with it.
         static let closing = Flags(rawValue: 1 << 11)
         /// To be told as closed.
@@ -63,8 +61,10 @@ struct StreamChannel {
     var answer = BackendAnswer()
     var receiveLimit = 0
     /// How much the peer may send before the worker asks for more, and how much of that it has used since this last grew.
-    var window: Int32 = 65_535
+    var window: ReceiveWindow
     var used: Int32 = 0
+    /// Of the body, as the head states it, what is still to come.
+    var restLength: UInt64?
     /// Bytes of data that the worker has, and for which the window was not opened again.
     var taken = 0
 
@@ -75,8 +75,11 @@ struct StreamChannel {
     /// The end of what is to be sent, which still lies where the worker has it.
     var direct = UnsafeRawBufferPointer.empty
     var outputTrailer = HeldBytes.none
-    /// Why it ended, RFC 9113 section 7.
-    var errorCode: UInt32 = 0
+    /// How much of it the peer takes. A change of its settings can leave less than nothing.
+    var sendWindow: Int32
+    var priority = StreamPriority()
+    /// How much was written on the connection before its request.
+    var requestStart: UInt64 = 0
     /// The turn in which the oldest bytes of the output were sent.
     var sentInTurn: UInt64 = 0
 
@@ -85,10 +88,16 @@ struct StreamChannel {
     var nextReady: UnsafeMutablePointer<StreamChannel>?
     var previous: UnsafeMutablePointer<StreamChannel>?
     var next: UnsafeMutablePointer<StreamChannel>?
+    var previousWaiting: UnsafeMutablePointer<StreamChannel>?
+    var nextWaiting: UnsafeMutablePointer<StreamChannel>?
+    /// Of those that are found at the same place.
+    var nextNeighbour: UnsafeMutablePointer<StreamChannel>?
 
     init(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) {
         self.id = id
         self.carrier = carrier
+        window = ReceiveWindow(carrier.pointee.isServing ? ReceiveWindow.standard : DiallingSession.streamWindow)
+        sendWindow = carrier.pointee.streamWindow
     }
 
     /// Something that the worker has not seen yet.
@@ -106,4 +115,10 @@ struct StreamChannel {
 
     @inline(__always)
     var outputCount: Int { Int(output.count) + direct.count }
+
+    /// Data, or an end, that is not in a frame yet.
+    @inline(__always)
+    var hasOutput: Bool {
+        flags.isDisjoint(with: [.gone, .endSent]) && (outputCount > 0 || flags.contains(.outputEnded))
+    }
 }

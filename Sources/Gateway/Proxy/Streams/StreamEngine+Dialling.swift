@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Glibc
 import Posix
 import TLS
@@ -25,9 +24,8 @@ extension StreamEngine where Base: ~Copyable {
             drop(carrier)
             return .connected(slot)
         }
-        guard let session = DiallingSession.make(carrier) else { return .connectFailed(slot, code: ENOMEM) }
-        carrier.pointee.session = session
-        base.receive(slot, limit: Scratch.capacity)
+        DiallingSession.begin(carrier)
+        base.receive(slot, limit: Scratch.headCapacity)
         pump(carrier)
         return nil
     }
@@ -61,12 +59,9 @@ extension StreamEngine where Base: ~Copyable {
     /// Asks whether the backend is still there; false when it was asked since it said anything else. Servers of gRPC end connections
     /// that ask more often.
     mutating func ping(_ slot: Slot) -> Bool {
-        guard let carrier = carrier(slot), let session = carrier.pointee.session, carrier.pointee.hasSpoken else {
-            return false
-        }
+        guard let carrier = carrier(slot), carrier.pointee.isSpeaking, carrier.pointee.hasSpoken else { return false }
         carrier.pointee.hasSpoken = false
-        nghttp2_submit_ping(session, 0, nil)
-        store.pointee.markDirty(carrier)
+        FrameWriter.write(.ping, bytes: 8, to: carrier)
         return true
     }
 
@@ -106,28 +101,18 @@ extension StreamEngine where Base: ~Copyable {
 
     /// - Returns: how many bytes the head had; nil if it can not be sent.
     mutating func submitRequest(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Int? {
-        let isSecure = base.secured(channel.pointee.carrier.pointee.slot) != nil
+        let carrier = channel.pointee.carrier
+        let isSecure = base.secured(carrier.pointee.slot) != nil
         guard let head = BackendRequest(bytes, isSecure: isSecure, into: &store.pointee.fields) else { return nil }
         channel.pointee.form.isHead = head.isHead
         channel.pointee.reply = head.body
-        let (fields, count) = (store.pointee.fields.fields, store.pointee.fields.count)
-        let id: Int32
-        if case .complete = head.body {
-            channel.pointee.flags.insert(.outputEnded)
-            id = nghttp2_submit_request(session, nil, fields, count, nil, channel)
-        } else {
-            var provider = StreamCalls.provider(channel)
-            id = nghttp2_submit_request(session, nil, fields, count, &provider, channel)
-        }
-        if id > 0 {
-            channel.pointee.id = id
-            return head.byteCount
-        }
-        channel.pointee.flags.insert([.gone, .lost, .unseen])
-        store.pointee.enqueue(channel)
-        return nil
+        channel.pointee.requestStart = carrier.pointee.passedBytes + UInt64(carrier.pointee.output.count)
+        store.pointee.open(channel, as: carrier.pointee.nextStream)
+        carrier.pointee.nextStream += 2
+        writeHead(on: channel)
+        return head.byteCount
     }
 
     // What is known of the connection below.

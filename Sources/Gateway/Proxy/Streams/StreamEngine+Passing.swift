@@ -1,5 +1,6 @@
 import Posix
 import TLS
+import VirtualIP
 
 /// What a worker asks of any connection: of a stream it is answered here, of the others by the engine below.
 extension StreamEngine where Base: ~Copyable {

@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Glibc
 
 /// What a worker hears of a stream: a request as HTTP/1.1 has it, its body as far as there is some, and its end.
@@ -44,7 +43,7 @@ extension StreamEngine where Base: ~Copyable {
     mutating func refuseStream() {
         guard let channel = store.pointee.opening else { return }
         store.pointee.opening = nil
-        reset(channel, NGHTTP2_REFUSED_STREAM)
+        reset(channel, .refusedStream)
         release(channel)
     }
 
@@ -52,21 +51,18 @@ extension StreamEngine where Base: ~Copyable {
     mutating func release(_ channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         let held = channel.pointee.taken + Int(channel.pointee.data.count)
-        if held > 0, let session = carrier.pointee.session {
-            nghttp2_session_consume_connection(session, held)
-            store.pointee.markDirty(carrier)
-        }
+        if held > 0 { StreamEnds.useConnection(held, carrier) }
         store.pointee.remove(channel)
     }
 
     /// Has nothing more sent or received on the stream.
-    mutating func reset(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: nghttp2_error_code) {
-        let carrier = channel.pointee.carrier
-        guard !channel.pointee.flags.contains(.gone), let session = carrier.pointee.session else { return }
-        channel.pointee.flags.insert(.gone)
-        nghttp2_session_set_stream_user_data(session, channel.pointee.id, nil)
-        nghttp2_submit_rst_stream(session, 0, channel.pointee.id, reason.rawValue)
-        store.pointee.markDirty(carrier)
+    mutating func reset(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
+        if channel.pointee.flags.contains(.gone) { return }
+        store.pointee.leave(channel)
+        // A backend knows nothing of a stream without a request.
+        if channel.pointee.id == 0 { return }
+        FrameWriter.write(
+            .reset, on: channel.pointee.id, UInt64(reason.rawValue), bytes: 4, to: channel.pointee.carrier)
     }
 
     mutating func wantReceive(_ channel: UnsafeMutablePointer<StreamChannel>, limit: Int, more: Bool) {
@@ -81,25 +77,24 @@ extension StreamEngine where Base: ~Copyable {
     /// The worker asks for more, so that it has used what it had: the client may send as much again.
     private mutating func openWindow(_ channel: UnsafeMutablePointer<StreamChannel>) {
         let count = channel.pointee.taken
-        let carrier = channel.pointee.carrier
-        guard count > 0, let session = carrier.pointee.session else { return }
+        guard count > 0, channel.pointee.carrier.pointee.isSpeaking else { return }
         channel.pointee.taken = 0
-        growWindow(channel, session, count)
-        nghttp2_session_consume(session, channel.pointee.id, count)
-        store.pointee.markDirty(carrier)
+        growWindow(channel, count)
+        StreamEnds.use(count, of: channel)
     }
 
     /// Who sends much to a worker that keeps up is not to wait for the path: each time that a window was used, it doubles.
-    private func growWindow(_ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer, _ count: Int) {
-        guard channel.pointee.carrier.pointee.isServing, channel.pointee.window < StreamChannel.longestWindow,
+    private func growWindow(_ channel: UnsafeMutablePointer<StreamChannel>, _ count: Int) {
+        let carrier = channel.pointee.carrier
+        guard carrier.pointee.isServing, channel.pointee.window.size < StreamChannel.longestWindow,
             channel.pointee.data.isEmpty,
             channel.pointee.flags.isDisjoint(with: [.inputEnded, .gone])
         else { return }
         channel.pointee.used += Int32(truncatingIfNeeded: count)
-        guard channel.pointee.used >= channel.pointee.window else { return }
+        guard channel.pointee.used >= channel.pointee.window.size else { return }
         channel.pointee.used = 0
-        channel.pointee.window = min(2 * channel.pointee.window, StreamChannel.longestWindow)
-        nghttp2_session_set_local_window_size(session, 0, channel.pointee.id, channel.pointee.window)
+        let size = min(2 * channel.pointee.window.size, StreamChannel.longestWindow)
+        FrameWriter.open(by: channel.pointee.window.grow(to: size), channel.pointee.id, carrier)
     }
 
     mutating func deliver(_ channel: UnsafeMutablePointer<StreamChannel>) -> Completion? {
@@ -118,7 +113,7 @@ extension StreamEngine where Base: ~Copyable {
         if channel.pointee.text.isEmpty {
             moveData(channel, min(Int(channel.pointee.data.count), max(0, limit - (end - start))), to: &end)
             if channel.pointee.data.isEmpty { moveEnd(channel, to: &end) }
-            StreamCalls.openConnection(channel)
+            StreamEnds.openConnection(channel)
         }
         if end == start { return .receivedEnd(channel.pointee.slot) }
         return .received(channel.pointee.slot, UnsafeMutableRawBufferPointer(start: start, count: end - start))

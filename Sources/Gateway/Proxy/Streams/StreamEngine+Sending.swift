@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Glibc
 
 /// What a worker says on a stream: an answer as HTTP/1.1 has it, which becomes frames. Those of all streams of a connection leave
@@ -9,20 +8,13 @@ extension StreamEngine where Base: ~Copyable {
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, on channel: UnsafeMutablePointer<StreamChannel>) -> SendOutcome
     {
-        let carrier = channel.pointee.carrier
-        guard !channel.pointee.flags.contains(.gone), let session = carrier.pointee.session else {
+        guard !channel.pointee.flags.contains(.gone), channel.pointee.carrier.pointee.isSpeaking else {
             // Whoever has gone is told as lost soon.
             return channel.pointee.flags.contains(.outputEnded) ? .done : .failed(code: EPIPE)
         }
         if channel.pointee.output.isEmpty { channel.pointee.sentInTurn = store.pointee.turn }
-        guard take(bytes, channel, session) else { return .failed(code: EPROTO) }
-        if channel.pointee.flags.contains(.deferred) {
-            channel.pointee.flags.remove(.deferred)
-            nghttp2_session_resume_data(session, channel.pointee.id)
-        }
-        store.pointee.markDirty(carrier)
-        if channel.pointee.outputCount > Self.longestWait { pump(carrier) }
-        keepRest(channel)
+        guard take(bytes, channel) else { return .failed(code: EPROTO) }
+        speak(on: channel)
         if !isHeldBack(channel) { return .done }
         channel.pointee.flags.insert(.awaitsSent)
         return .pending
@@ -36,14 +28,14 @@ extension StreamEngine where Base: ~Copyable {
 
     /// Takes the answer apart. The last piece of a body stays where it is until `keepRest`.
     private mutating func take(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Bool {
         var position = 0
         while position < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[position...])
             switch channel.pointee.reply {
             case .unbegun:
-                guard let count = submitHead(rest, channel, session) else { return false }
+                guard let count = submitHead(rest, channel) else { return false }
                 position += count
             case .counted(let remaining):
                 let count = Int(min(remaining, UInt64(rest.count)))
@@ -89,26 +81,43 @@ extension StreamEngine where Base: ~Copyable {
 
     /// - Returns: how many bytes the head had; nil if it can not be sent.
     private mutating func submitHead(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>, _ session: OpaquePointer
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Int? {
-        if !channel.pointee.carrier.pointee.isServing { return submitRequest(bytes, channel, session) }
-        let (id, form, key) = (channel.pointee.id, channel.pointee.form, channel.pointee.key)
+        if !channel.pointee.carrier.pointee.isServing { return submitRequest(bytes, channel) }
+        let (form, key) = (channel.pointee.form, channel.pointee.key)
         guard let head = ReplyHead(bytes, to: form, key: key, into: &store.pointee.fields) else { return nil }
-        let (fields, count) = (store.pointee.fields.fields, store.pointee.fields.count)
         if head.isInterim {
-            guard nghttp2_submit_headers(session, 0, id, nil, fields, count, nil) == 0 else { return nil }
-            return head.byteCount
-        }
-        channel.pointee.reply = head.body
-        let result: Int32
-        if case .complete = head.body {
-            channel.pointee.flags.insert(.outputEnded)
-            result = nghttp2_submit_response(session, id, fields, count, nil)
+            FrameWriter.writeHead(on: channel, isEnd: false)
         } else {
-            var provider = StreamCalls.provider(channel)
-            result = nghttp2_submit_response(session, id, fields, count, &provider)
+            channel.pointee.reply = head.body
+            writeHead(on: channel)
         }
-        return result == 0 ? head.byteCount : nil
+        return head.byteCount
+    }
+
+    /// Writes the fields of the thread as a final head, which ends the stream where no body follows.
+    func writeHead(on channel: UnsafeMutablePointer<StreamChannel>) {
+        if case .complete = channel.pointee.reply {
+            channel.pointee.flags.insert(.outputEnded)
+            FrameWriter.writeHead(on: channel, isEnd: true)
+        } else {
+            FrameWriter.writeHead(on: channel, isEnd: false)
+        }
+    }
+
+    /// Sends what a stream has to say, unless others wait already; the rest waits with them.
+    private mutating func speak(on channel: UnsafeMutablePointer<StreamChannel>) {
+        let carrier = channel.pointee.carrier
+        while channel.pointee.hasOutput, carrier.pointee.firstWaiting == nil,
+            base.unsentBytes(carrier.pointee.slot) == 0
+        {
+            FrameWriter.writeData(of: channel)
+            guard carrier.pointee.output.count > Self.longestWait else { break }
+            pump(carrier)
+        }
+        keepRest(channel)
+        if channel.pointee.hasOutput { store.pointee.wait(channel) }
+        store.pointee.markDirty(carrier)
     }
 
     // Connections.
@@ -126,58 +135,44 @@ extension StreamEngine where Base: ~Copyable {
     /// Sends as many frames as the connection takes now; `sent` says when it takes more.
     mutating func pump(_ carrier: UnsafeMutablePointer<Carrier>) {
         let slot = carrier.pointee.slot
-        while let session = carrier.pointee.session, base.unsentBytes(slot) == 0 {
-            store.pointee.outputCount = 0
-            let code = collect(session)
-            if code < 0 { return fail(carrier, code) }
-            let count = store.pointee.outputCount
-            if count == 0 { break }
-            if case .failed = base.send(slot, UnsafeRawBufferPointer(start: store.pointee.output, count: count)) {
+        while carrier.pointee.isSpeaking, base.unsentBytes(slot) == 0 {
+            FrameWriter.writeWaiting(carrier)
+            if carrier.pointee.output.isEmpty { break }
+            let outcome = base.send(slot, carrier.pointee.output.bytes)
+            carrier.pointee.passedBytes += UInt64(carrier.pointee.output.count)
+            carrier.pointee.repliesHeld = 0
+            store.pointee.pool.giveBack(&carrier.pointee.output)
+            if case .failed = outcome {
                 lose(carrier)
                 return store.pointee.finish(carrier)
             }
         }
-        guard let session = carrier.pointee.session, nghttp2_session_want_read(session) == 0,
-            nghttp2_session_want_write(session) == 0
-        else { return }
-        store.pointee.finish(carrier)
-    }
-
-    /// Writes frames into the output until there are no more, or no room is left.
-    private func collect(_ session: OpaquePointer) -> Int32 {
-        while store.pointee.outputRoom >= StreamStore.frameCapacity {
-            var frame: UnsafePointer<UInt8>?
-            let count = nghttp2_session_mem_send(session, &frame)
-            if count <= 0 { return Int32(truncatingIfNeeded: count) }
-            store.pointee.write(UnsafeRawBufferPointer(start: frame, count: count))
+        guard carrier.pointee.isSpeaking else { return }
+        if let fault = carrier.pointee.fault { return fail(carrier, fault) }
+        guard carrier.pointee.output.isEmpty else { return }
+        if carrier.pointee.isHeldUp {
+            carrier.pointee.isHeldUp = false
+            base.receive(slot, limit: Scratch.capacity)
         }
-        return 0
+        if carrier.pointee.isEnding, carrier.pointee.openStreams == 0 { store.pointee.finish(carrier) }
     }
 
     /// Has the client begin nothing new on the connection, and lose nothing that it has begun (RFC 9113 section 6.8): it hears
     /// first that an end comes, and which request was the last one when it has heard that.
     mutating func windDown(_ slot: Slot) {
-        guard let carrier = carrier(slot), let session = carrier.pointee.session, carrier.pointee.phase == .open else {
-            return
-        }
+        guard let carrier = carrier(slot), carrier.pointee.isSpeaking, carrier.pointee.phase == .open else { return }
         carrier.pointee.phase = .warned
-        nghttp2_submit_shutdown_notice(session)
-        nghttp2_submit_ping(session, 0, nil)
-        store.pointee.markDirty(carrier)
+        FrameWriter.sayFarewell(.max, .none, to: carrier)
+        FrameWriter.write(.ping, bytes: 8, to: carrier)
     }
 
     // Ends of streams.
 
     mutating func finishSending(on channel: UnsafeMutablePointer<StreamChannel>) {
-        guard !channel.pointee.flags.contains(.gone), let session = channel.pointee.carrier.pointee.session else {
-            return
-        }
+        if channel.pointee.flags.contains(.gone) { return }
+        if case .unbegun = channel.pointee.reply { return }
         endOutput(channel)
-        if channel.pointee.flags.contains(.deferred) {
-            channel.pointee.flags.remove(.deferred)
-            nghttp2_session_resume_data(session, channel.pointee.id)
-        }
-        store.pointee.markDirty(channel.pointee.carrier)
+        speak(on: channel)
     }
 
     /// The worker is done with a stream, whose last bytes may still have to be sent.
@@ -188,19 +183,15 @@ extension StreamEngine where Base: ~Copyable {
         if channel.pointee.flags.contains(.gone) { return close(channel) }
         if channel.pointee.flags.contains(.endSent) {
             // Nobody listens to the other side any more.
-            reset(channel, NGHTTP2_NO_ERROR)
+            reset(channel, .none)
             return close(channel)
         }
         // An answer that was cut short ends when its bytes are sent, in a way that shows it.
-        if channel.pointee.flags.contains(.deferred), let session = channel.pointee.carrier.pointee.session {
-            channel.pointee.flags.remove(.deferred)
-            nghttp2_session_resume_data(session, channel.pointee.id)
-            store.pointee.markDirty(channel.pointee.carrier)
-        }
+        if !channel.pointee.hasOutput { StreamEnds.sentAll(of: channel) }
     }
 
     mutating func close(_ channel: UnsafeMutablePointer<StreamChannel>) {
-        reset(channel, channel.pointee.carrier.pointee.isServing ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_CANCEL)
+        reset(channel, channel.pointee.carrier.pointee.isServing ? .internalError : .cancel)
         channel.pointee.flags.insert([.closing, .closed])
         store.pointee.enqueue(channel)
     }

@@ -1,4 +1,3 @@
-import CNGHTTP2
 import Glibc
 import Posix
 
@@ -15,6 +14,9 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
     private var pace = LogPace()
     /// Connections of HTTP/2.
     private(set) var carriers = 0
+    /// Output that a peer does not take, and answers to its own frames among it.
+    private static var longestBacklog: Int { 64 << 10 }
+    private static var mostReplies: Int { 1000 }
 
     init(
         capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
@@ -31,8 +33,7 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         for index in 0..<capacity {
             guard carriers > 0, let carrier = store.pointee.carriers[index] else { continue }
             while let channel = carrier.pointee.firstStream { store.pointee.remove(channel) }
-            if let session = carrier.pointee.session { nghttp2_session_del(session) }
-            carrier.deallocate()
+            deallocate(carrier)
         }
         store.deinitialize(count: 1)
         store.deallocate()
@@ -96,7 +97,7 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func translate(_ completion: Completion) -> Completion? {
         switch completion {
         case .received(let slot, let bytes):
-            guard let carrier = carrier(slot), carrier.pointee.session != nil else { return completion }
+            guard let carrier = carrier(slot), carrier.pointee.isSpeaking else { return completion }
             read(UnsafeRawBufferPointer(bytes), on: carrier)
             return nil
         case .receivedEnd(let slot), .receiveFailed(let slot, _), .reset(let slot), .sendFailed(let slot, _):
@@ -120,21 +121,16 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
 
     // Connections of HTTP/2.
 
-    /// Has a client's connection speak HTTP/2 from its first bytes on. False when memory is short.
+    /// Has a client's connection speak HTTP/2 from its first bytes on.
     mutating func carry(
         _ slot: Slot, from bytes: UnsafeRawBufferPointer, streams: Int, headBytes: Int, now: Instant
-    ) -> Bool {
+    ) {
         store.pointee.now = now
         let carrier = UnsafeMutablePointer<Carrier>.allocate(capacity: 1)
         carrier.initialize(to: Carrier(slot, isServing: true, headBytes: headBytes, store: store))
-        guard let session = ServingSession.make(carrier, streams: streams, headBytes: headBytes) else {
-            carrier.deallocate()
-            return false
-        }
-        carrier.pointee.session = session
+        ServingSession.begin(carrier, streams: streams)
         insert(carrier)
         read(bytes, on: carrier)
-        return true
     }
 
     mutating func insert(_ carrier: UnsafeMutablePointer<Carrier>) {
@@ -144,27 +140,29 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
     }
 
     mutating func read(_ bytes: UnsafeRawBufferPointer, on carrier: UnsafeMutablePointer<Carrier>) {
-        guard let session = carrier.pointee.session else { return }
-        let count = nghttp2_session_mem_recv(
-            session, bytes.baseAddress?.assumingMemoryBound(to: UInt8.self), bytes.count)
-        if count < 0 { return fail(carrier, Int32(truncatingIfNeeded: count)) }
+        do throws(StreamError) {
+            try FrameReader.read(bytes, carrier)
+            if carrier.pointee.repliesHeld > Self.mostReplies, base.unsentBytes(carrier.pointee.slot) > 0 {
+                carrier.pointee.excess = carrier.pointee.flood.mostAsked
+                throw .enhanceYourCalm
+            }
+        } catch { return fail(carrier, error) }
         store.pointee.markDirty(carrier)
-        base.receive(carrier.pointee.slot, limit: Scratch.capacity)
+        // Whoever reads nothing is not listened to for ever.
+        carrier.pointee.isHeldUp =
+            carrier.pointee.output.count > Self.longestBacklog && base.unsentBytes(carrier.pointee.slot) > 0
+        // An engine can be told once for all short messages that they are wanted.
+        let limit = bytes.count < Scratch.headCapacity / 2 ? Scratch.headCapacity : Scratch.capacity
+        if !carrier.pointee.isHeldUp { base.receive(carrier.pointee.slot, limit: limit) }
     }
 
-    /// The client does what can not be gone on with: it is told, and the connection ends.
-    mutating func fail(_ carrier: UnsafeMutablePointer<Carrier>, _ code: Int32) {
-        if code == NGHTTP2_ERR_TOO_MANY_CONTINUATIONS.rawValue { carrier.pointee.excess = .continuations }
-        // The client reads no answers.
-        if code == NGHTTP2_ERR_FLOODED.rawValue, carrier.pointee.excess == nil {
-            carrier.pointee.excess = carrier.pointee.flood.mostAsked
-        }
+    /// The peer does what can not be gone on with: it is told, and the connection ends.
+    mutating func fail(_ carrier: UnsafeMutablePointer<Carrier>, _ reason: StreamError) {
         if let excess = carrier.pointee.excess { report(excess, carrier.pointee.slot) }
-        let reason = carrier.pointee.excess == nil ? NGHTTP2_PROTOCOL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM
-        if let session = carrier.pointee.session, base.unsentBytes(carrier.pointee.slot) == 0 {
-            let last = UInt32(bitPattern: nghttp2_session_get_last_proc_stream_id(session))
-            let frame = GoAwayFrame(lastStream: last, reason: reason.rawValue)
-            frame.withBytes { _ = base.send(carrier.pointee.slot, $0) }
+        carrier.pointee.fault = nil
+        if base.unsentBytes(carrier.pointee.slot) == 0 {
+            FrameWriter.sayFarewell(carrier.pointee.lastTaken, reason, to: carrier)
+            _ = base.send(carrier.pointee.slot, carrier.pointee.output.bytes)
         }
         lose(carrier)
         store.pointee.finish(carrier)
@@ -183,30 +181,23 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         var next = carrier.pointee.firstStream
         while let channel = next {
             next = channel.pointee.next
-            channel.pointee.flags.insert(.gone)
+            store.pointee.leave(channel)
             channel.pointee.flags.insert(channel.pointee.flags.contains(.closing) ? .closed : .lost)
             store.pointee.enqueue(channel)
         }
-        endSession(carrier)
+        carrier.pointee.isSpeaking = false
+        store.pointee.pool.giveBack(&carrier.pointee.output)
     }
 
     /// Says that nothing more comes, unless that was said or can not be. The connection's bytes are the worker's from now on.
     mutating func sayEnd(_ slot: Slot) {
-        guard let carrier = carrier(slot), let session = carrier.pointee.session else { return }
+        guard let carrier = carrier(slot), carrier.pointee.isSpeaking else { return }
         if carrier.pointee.phase != .over {
-            nghttp2_session_terminate_session(session, NGHTTP2_NO_ERROR.rawValue)
+            FrameWriter.sayFarewell(carrier.pointee.lastTaken, .none, to: carrier)
             pump(carrier)
         }
         carrier.pointee.phase = .over
         lose(carrier)
-    }
-
-    /// Frees what the library keeps of the connection.
-    private mutating func endSession(_ carrier: UnsafeMutablePointer<Carrier>) {
-        if let session = carrier.pointee.session { nghttp2_session_del(session) }
-        carrier.pointee.session = nil
-        if let head = carrier.pointee.head { store.pointee.giveBack(head) }
-        carrier.pointee.head = nil
     }
 
     /// Frees a connection that is closed, once the last of its streams is. False when that is still to come.
@@ -222,10 +213,14 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
 
     mutating func drop(_ carrier: UnsafeMutablePointer<Carrier>) {
         if carrier.pointee.isServing { counters.pointee.http2Connections.change(by: -1) }
-        endSession(carrier)
         store.pointee.unlink(carrier)
         store.pointee.carriers[Int(carrier.pointee.slot.index)] = nil
-        carrier.deallocate()
+        deallocate(carrier)
         carriers -= 1
+    }
+
+    private func deallocate(_ carrier: UnsafeMutablePointer<Carrier>) {
+        store.pointee.forget(&carrier.pointee)
+        carrier.deallocate()
     }
 }

@@ -1,13 +1,8 @@
-import CNGHTTP2
 import Glibc
 import Posix
 
-/// What the streams of one thread share: their tables, buffers and lists. It has a fixed place, as the library calls back into it.
+/// What the streams of one thread share: their tables, buffers and lists.
 struct StreamStore: ~Copyable {
-    /// Plain text of all streams of one connection that is sent at once.
-    static let outputCapacity = 256 << 10
-    /// No frame that the library writes is longer, and no piece of data.
-    static let frameCapacity = 17 << 10
     private static let spareHeads = 8
     private static let spareChannels = 1024
 
@@ -18,9 +13,8 @@ struct StreamStore: ~Copyable {
     /// Where bytes for the worker are put: behind the headroom.
     let plain: UnsafeMutableRawPointer
     static var plainTotal: Int { Scratch.headroom + Scratch.capacity + (64 << 10) + Scratch.tailroom }
-    /// Frames that are about to be sent.
-    let output: UnsafeMutableRawPointer
-    var outputCount = 0
+    /// Where texts of heads are decoded.
+    let texts: UnsafeMutableRawPointer
     var fields = FieldVector()
     var now = Instant.zero
     var turn: UInt64 = 1
@@ -35,6 +29,7 @@ struct StreamStore: ~Copyable {
     private var news: [Slot] = []
     private var heads: [UnsafeMutablePointer<StreamedRequest>] = []
     private var spares: [UnsafeMutablePointer<StreamChannel>] = []
+    private var places = StreamPlaces()
 
     init(capacity: Int, memory: MemoryLimits) {
         // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
@@ -44,49 +39,21 @@ struct StreamStore: ~Copyable {
             .bindMemory(to: UnsafeMutablePointer<Carrier>?.self, capacity: capacity)
         pool = BufferPool(memory)
         plain = .allocate(byteCount: Self.plainTotal, alignment: 64)
-        output = .allocate(byteCount: Self.outputCapacity, alignment: 64)
+        texts = .allocate(byteCount: FieldDecoder.scratchCapacity, alignment: 64)
     }
 
     deinit {
         Glibc.free(channels)
         Glibc.free(carriers)
         plain.deallocate()
-        output.deallocate()
+        texts.deallocate()
         fields.deallocate()
+        places.deallocate()
         for head in heads { Self.deallocate(head) }
         for spare in spares { spare.deallocate() }
     }
 
     mutating func makeKey() -> WebSocketKey { WebSocketKey(random.next(), random.next()) }
-
-    // Frames that are about to be sent.
-
-    var outputRoom: Int { Self.outputCapacity - outputCount }
-
-    @inline(__always)
-    mutating func write(_ bytes: UnsafeRawBufferPointer) {
-        precondition(bytes.count <= outputRoom, "no frame is written without room")
-        guard let source = bytes.baseAddress else { return }
-        (output + outputCount).copyMemory(from: source, byteCount: bytes.count)
-        outputCount += bytes.count
-    }
-
-    /// Writes the next bytes that a stream is to send.
-    mutating func writeOutput(of channel: UnsafeMutablePointer<StreamChannel>, count: Int) {
-        let held = min(count, Int(channel.pointee.output.count))
-        if held > 0 {
-            write(UnsafeRawBufferPointer(rebasing: channel.pointee.output.bytes[..<held]))
-            pool.removeFirst(held, of: &channel.pointee.output)
-        }
-        let direct = channel.pointee.direct
-        write(UnsafeRawBufferPointer(rebasing: direct[..<(count - held)]))
-        channel.pointee.direct = UnsafeRawBufferPointer(rebasing: direct[(count - held)...])
-        if channel.pointee.outputCount == 0, channel.pointee.flags.contains(.awaitsSent) {
-            channel.pointee.flags.remove(.awaitsSent)
-            channel.pointee.flags.insert(.sent)
-            enqueue(channel)
-        }
-    }
 
     // Heads that are being received.
 
@@ -109,20 +76,63 @@ struct StreamStore: ~Copyable {
         head.deallocate()
     }
 
+    /// Gives back what a connection holds.
+    mutating func forget(_ carrier: inout Carrier) {
+        pool.giveBack(&carrier.partFrame)
+        pool.giveBack(&carrier.partField)
+        pool.giveBack(&carrier.output)
+        if let head = carrier.head { giveBack(head) }
+        carrier.decoder.deallocate()
+        carrier.encoder.deallocate()
+    }
+
     // Streams.
 
+    /// - Parameter id: 0 for one to a backend that has no request yet.
     mutating func insert(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>
     {
         let channel = spares.popLast() ?? .allocate(capacity: 1)
-        channel.initialize(to: StreamChannel(id, on: carrier))
+        channel.initialize(to: StreamChannel(0, on: carrier))
         channel.pointee.next = carrier.pointee.firstStream
         carrier.pointee.firstStream?.pointee.previous = channel
         carrier.pointee.firstStream = channel
+        if id != 0 { open(channel, as: id) }
         return channel
+    }
+
+    /// Frames name the stream from now on.
+    mutating func open(_ channel: UnsafeMutablePointer<StreamChannel>, as id: Int32) {
+        channel.pointee.id = id
+        channel.pointee.carrier.pointee.openStreams += 1
+        channel.pointee.carrier.pointee.recent = channel
+        places.insert(channel)
+    }
+
+    /// The stream that a frame names; nil when it is over, or was never begun.
+    @inline(__always)
+    func stream(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>? {
+        if let recent = carrier.pointee.recent, recent.pointee.id == id { return recent }
+        let channel = places.find(id, on: carrier)
+        if channel != nil { carrier.pointee.recent = channel }
+        return channel
+    }
+
+    /// No frame of the stream goes either way any more.
+    mutating func leave(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        if channel.pointee.flags.contains(.gone) { return }
+        channel.pointee.flags.insert(.gone)
+        if channel.pointee.id == 0 { return }
+        let carrier = channel.pointee.carrier
+        places.remove(channel)
+        stopWaiting(channel)
+        carrier.pointee.openStreams -= 1
+        if carrier.pointee.recent == channel { carrier.pointee.recent = nil }
+        if carrier.pointee.openHead.channel == channel { carrier.pointee.openHead.channel = nil }
     }
 
     /// Forgets a stream that is in no list but its carrier's.
     mutating func remove(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        leave(channel)
         if let previous = channel.pointee.previous {
             previous.pointee.next = channel.pointee.next
         } else {
@@ -160,6 +170,30 @@ struct StreamStore: ~Copyable {
         if firstReady == nil { lastReady = nil }
         channel.pointee.flags.remove(.queued)
         return channel
+    }
+
+    /// The stream has data that waits for its turn, or for a window.
+    mutating func wait(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        if channel.pointee.flags.contains(.waiting) { return }
+        let carrier = channel.pointee.carrier
+        channel.pointee.flags.insert(.waiting)
+        channel.pointee.nextWaiting = nil
+        channel.pointee.previousWaiting = carrier.pointee.lastWaiting
+        if let last = carrier.pointee.lastWaiting {
+            last.pointee.nextWaiting = channel
+        } else {
+            carrier.pointee.firstWaiting = channel
+        }
+        carrier.pointee.lastWaiting = channel
+    }
+
+    mutating func stopWaiting(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        guard channel.pointee.flags.contains(.waiting) else { return }
+        let carrier = channel.pointee.carrier
+        channel.pointee.flags.remove(.waiting)
+        let (previous, next) = (channel.pointee.previousWaiting, channel.pointee.nextWaiting)
+        if let previous { previous.pointee.nextWaiting = next } else { carrier.pointee.firstWaiting = next }
+        if let next { next.pointee.previousWaiting = previous } else { carrier.pointee.lastWaiting = previous }
     }
 
     /// The connection has something to send.

@@ -115,7 +115,7 @@ import Testing
         #expect(failure(client, HTTPCall(.get, stranger)) == .unknownHost("other.test", reason: "no such name"))
         let closed = try TestBackend { _, _ in }
         closed.stop()
-        #expect(failure(client, HTTPCall(.get, try address(closed))) == .unreachable(closed.address, ECONNREFUSED))
+        #expect(failure(client, HTTPCall(.get, try address(closed))) == .unreachable("\(closed.address)", ECONNREFUSED))
         let noFile = HTTPClient(authority: "/nowhere/ca.crt")
         let backend = try TestBackend(named: "a")
         let secured = try #require(WebAddress("https://127.0.0.1:\(backend.address.port)/"))

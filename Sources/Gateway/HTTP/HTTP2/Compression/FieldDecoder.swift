@@ -1,0 +1,145 @@
+/// Reads the fields of compressed heads, RFC 7541.
+package struct FieldDecoder {
+    /// Of a name or a value, as it is sent.
+    private static let longestText = 64 << 10
+    /// Where texts are written that are in Huffman's code: a name and a value, and a name that is forgotten for its new value.
+    package static let scratchCapacity = 2 * longestText * 8 / 5 + FieldMemory.standardLimit
+
+    private var memory = FieldMemory()
+    /// Whether the peer may still change how much is remembered: only in front of all fields.
+    private var mayResize = true
+
+    package init() {}
+
+    package func deallocate() { memory.deallocate() }
+
+    package mutating func begin() { mayResize = true }
+
+    /// The next field of `block`; nil when the rest is no whole one. Its text stays until the next call.
+    @inline(__always)
+    package mutating func next(
+        _ block: UnsafeRawBufferPointer, at position: inout Int, _ scratch: UnsafeMutableRawPointer
+    ) throws(StreamError) -> StreamField? {
+        var reader = BlockReader(block, position, scratch)
+        while let first = reader.first {
+            if first & 0x80 != 0 {
+                guard let index = try reader.number(bits: 7) else { return nil }
+                (mayResize, position) = (false, reader.position)
+                return try field(index)
+            }
+            if first & 0xe0 != 0x20 {
+                guard let field = try literal(&reader, isRemembered: first & 0x40 != 0) else { return nil }
+                (mayResize, position) = (false, reader.position)
+                return field
+            }
+            guard let limit = try reader.number(bits: 5) else { return nil }
+            guard mayResize, limit <= FieldMemory.standardLimit else { throw .compressionError }
+            memory.setLimit(limit)
+            position = reader.position
+        }
+        return nil
+    }
+
+    @inline(__always)
+    private func field(_ index: Int) throws(StreamError) -> StreamField {
+        if index <= StaticFields.count {
+            guard index > 0 else { throw .compressionError }
+            return StaticFields.standard[index]
+        }
+        guard index - StaticFields.count <= memory.count else { throw .compressionError }
+        let (name, value, note) = memory[index - StaticFields.count - 1]
+        return StreamField(
+            name: name, value: value, role: StreamField.Role(rawValue: UInt8(truncatingIfNeeded: note)) ?? .ordinary,
+            isSound: note >> 8 == 0)
+    }
+
+    private mutating func literal(
+        _ reader: inout BlockReader, isRemembered: Bool
+    ) throws(StreamError) -> StreamField? {
+        guard let index = try reader.number(bits: isRemembered ? 6 : 4) else { return nil }
+        var field: StreamField
+        if index > 0 {
+            field = try self.field(index)
+            // The old field may be forgotten for this one. If it was malformed, so is this one.
+            if index > StaticFields.count, isRemembered { field.name = reader.keep(field.name) }
+        } else {
+            guard let name = try reader.text(Self.longestText) else { return nil }
+            field = StreamField(
+                name: name, value: .empty, role: StreamField.Role(name), isSound: StreamField.isName(name))
+        }
+        guard let value = try reader.text(Self.longestText) else { return nil }
+        field.value = value
+        field.isSound = field.isSound && StreamField.isValue(value)
+        if isRemembered {
+            memory.insert(field.name, value, note: UInt16(field.role.rawValue) | (field.isSound ? 0 : 1 << 8))
+        }
+        return field
+    }
+}
+
+/// Reads the numbers and texts of a header block, RFC 7541 section 5. Nil means that more bytes are needed.
+private struct BlockReader {
+    private static let greatestNumber = 1 << 20
+
+    private let block: UnsafeRawBufferPointer
+    private(set) var position: Int
+    private var scratch: UnsafeMutableRawPointer
+
+    init(_ block: UnsafeRawBufferPointer, _ position: Int, _ scratch: UnsafeMutableRawPointer) {
+        self.block = block
+        self.position = position
+        self.scratch = scratch
+    }
+
+    @inline(__always)
+    var first: UInt8? { position < block.count ? block[position] : nil }
+
+    /// The number that begins in the last bits of the next byte.
+    @inline(__always)
+    mutating func number(bits: UInt8) throws(StreamError) -> Int? {
+        guard let first else { return nil }
+        let mask = 1 << Int(bits) - 1
+        let value = Int(first) & mask
+        if value < mask {
+            position += 1
+            return value
+        }
+        return try longNumber(from: mask)
+    }
+
+    private mutating func longNumber(from start: Int) throws(StreamError) -> Int? {
+        var (value, shift, next) = (start, 0, position + 1)
+        while next < block.count {
+            value += Int(block[next] & 0x7f) << shift
+            guard value <= Self.greatestNumber, shift <= 21 else { throw .compressionError }
+            if block[next] & 0x80 == 0 {
+                position = next + 1
+                return value
+            }
+            shift += 7
+            next += 1
+        }
+        return nil
+    }
+
+    mutating func text(_ longest: Int) throws(StreamError) -> UnsafeRawBufferPointer? {
+        guard let first, let count = try number(bits: 7) else { return nil }
+        guard count <= longest else { throw .compressionError }
+        guard position + count <= block.count else { return nil }
+        let text = UnsafeRawBufferPointer(rebasing: block[position..<position + count])
+        position += count
+        if first & 0x80 == 0 { return text }
+        let target = scratch.assumingMemoryBound(to: UInt8.self)
+        guard let length = HuffmanCode.standard.decode(text, into: target) else { throw .compressionError }
+        scratch += length
+        return UnsafeRawBufferPointer(start: target, count: length)
+    }
+
+    /// Copies a text out of the way.
+    mutating func keep(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        guard let source = text.baseAddress else { return text }
+        scratch.copyMemory(from: source, byteCount: text.count)
+        defer { scratch += text.count }
+        return UnsafeRawBufferPointer(start: scratch, count: text.count)
+    }
+}

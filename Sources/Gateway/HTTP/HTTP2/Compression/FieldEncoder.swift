@@ -1,0 +1,183 @@
+/// Compresses heads, RFC 7541. A field is remembered when it is the first one of its name, or comes again as it was: so those that
+/// are always new cost the others no room.
+package struct FieldEncoder {
+    /// What a field needs beside its name and value, and a head beside its fields.
+    static let overhead = 16
+    private static let places = 64
+
+    /// Longer names are not remembered.
+    private static let longestName = 64
+    private static let known: UInt8 = 128
+
+    private var memory = FieldMemory()
+    /// By what they hash to: where in the memory a field, and one of the same name, may be.
+    private var fields = InlineArray<64, UInt8>(repeating: 0)
+    private var names = InlineArray<64, UInt8>(repeating: 0)
+    /// Hashes of fields that were looked for.
+    private var missed = InlineArray<64, UInt16>(repeating: 0)
+    /// By its place in heads with as many fields: where in the memory the last one was, or from `known` on, which of those that
+    /// everybody knows. Most heads are like the one before.
+    private var guesses = InlineArray<64, UInt8>(repeating: 0)
+    /// The least that the peer has asked for since the last head.
+    private var smallestLimit: Int?
+    /// The way to the peer is long: texts are in Huffman's code where that is shorter.
+    private let isCompact: Bool
+
+    package init(isCompact: Bool) { self.isCompact = isCompact }
+
+    package func deallocate() { memory.deallocate() }
+
+    /// The peer remembers no more than `limit`.
+    package mutating func setLimit(_ limit: Int) {
+        let limit = min(limit, FieldMemory.standardLimit)
+        smallestLimit = min(smallestLimit ?? limit, limit)
+        memory.setLimit(limit)
+    }
+
+    /// Writes a head to `target`, where there must be `fields.roomForHead` bytes; the end of it there.
+    package mutating func encode(_ fields: borrowing FieldVector, to target: UnsafeMutableRawPointer)
+        -> UnsafeMutableRawPointer
+    {
+        var output = BlockWriter(target)
+        if let smallestLimit {
+            if smallestLimit < memory.limit { output.write(smallestLimit, bits: 5, 0x20) }
+            output.write(memory.limit, bits: 5, 0x20)
+            self.smallestLimit = nil
+        }
+        for index in 0..<fields.count {
+            let (field, place) = (fields[index], (11 &* fields.count &+ index) & (Self.places - 1))
+            if let index = recall(field, from: guesses[place]) {
+                output.write(index, bits: 7, 0x80)
+            } else if field.name.count <= Self.longestName {
+                encode(field, place, to: &output)
+            } else {
+                encodeLong(field, to: &output)
+            }
+        }
+        return output.end
+    }
+
+    /// The index of a field that is at the same place again; nil for another one.
+    @inline(__always)
+    private func recall(_ field: FieldVector.Field, from guess: UInt8) -> Int? {
+        if guess >= Self.known {
+            let index = Int(guess - Self.known)
+            let known = StaticFields.standard[index]
+            return known.value.isExactly(field.value) && TextHash.isSame(known.name, field.name) ? index : nil
+        }
+        guard let age = memory.age(at: Int(guess)) else { return nil }
+        let known = memory[age]
+        let isSame = known.value.isExactly(field.value) && TextHash.isSame(known.name, field.name)
+        return isSame ? StaticFields.count + 1 + age : nil
+    }
+
+    private mutating func encode(_ field: FieldVector.Field, _ place: Int, to output: inout BlockWriter) {
+        var text = InlineArray<8, UInt64>(repeating: 0)
+        withUnsafeMutableBytes(of: &text) { text in
+            guard let start = text.baseAddress else { return }
+            let hash = TextHash.fold(field.name, into: start)
+            encode(UnsafeRawBufferPointer(start: start, count: field.name.count), hash, field.value, place, to: &output)
+        }
+    }
+
+    private mutating func encode(
+        _ name: UnsafeRawBufferPointer, _ nameHash: UInt64, _ value: UnsafeRawBufferPointer, _ guess: Int,
+        to output: inout BlockWriter
+    ) {
+        var index = StaticFields.standard.first(name, nameHash)
+        if Self.isSecret(name) {
+            output.write(index, bits: 4, 0x10)
+            return output.write(value, isCompact: isCompact)
+        }
+        if index > 0, let known = StaticFields.standard.index(of: value, from: index) {
+            guesses[guess] = Self.known + UInt8(known)
+            return output.write(known, bits: 7, 0x80)
+        }
+        let hash = TextHash.hash(value, from: nameHash)
+        let place = Int(hash >> 32) & (Self.places - 1)
+        if let age = memory.age(at: Int(fields[place])), memory[age].value.isExactly(value),
+            memory[age].name.isExactly(name)
+        {
+            guesses[guess] = fields[place]
+            return output.write(StaticFields.count + 1 + age, bits: 7, 0x80)
+        }
+        let namePlace = Int(nameHash >> 32) & (Self.places - 1)
+        let age = memory.age(at: Int(names[namePlace])).flatMap { memory[$0].name.isExactly(name) ? $0 : nil }
+        if index == 0, let age { index = StaticFields.count + 1 + age }
+        if age == nil || missed[place] == UInt16(truncatingIfNeeded: hash), memory.hasRoom(name, value) {
+            output.write(index, bits: 6, 0x40)
+            let entry = UInt8(memory.insert(name, value, note: 0))
+            (fields[place], names[namePlace], guesses[guess]) = (entry, entry, entry)
+        } else {
+            missed[place] = UInt16(truncatingIfNeeded: hash)
+            output.write(index, bits: 4, 0)
+        }
+        if index == 0 { output.write(name, isCompact: isCompact) }
+        output.write(value, isCompact: isCompact)
+    }
+
+    /// Whoever can send fields on the same connection and see how long it gets must not be able to guess them (RFC 7541 section 7.1).
+    private static func isSecret(_ name: UnsafeRawBufferPointer) -> Bool {
+        switch name.count {
+        case 6: name.isExactly("cookie")
+        case 10: name.isExactly("set-cookie")
+        case 13: name.isExactly("authorization")
+        case 19: name.isExactly("proxy-authorization")
+        default: false
+        }
+    }
+
+    private func encodeLong(_ field: FieldVector.Field, to output: inout BlockWriter) {
+        output.write(0, bits: 4, 0)
+        output.write(lowercasing: field.name)
+        output.write(field.value, isCompact: isCompact)
+    }
+}
+
+/// Numbers and texts of a block of fields, RFC 7541 section 5.
+private struct BlockWriter {
+    private(set) var end: UnsafeMutableRawPointer
+
+    init(_ start: UnsafeMutableRawPointer) { end = start }
+
+    @inline(__always)
+    private mutating func put(_ byte: UInt8) {
+        end.storeBytes(of: byte, as: UInt8.self)
+        end += 1
+    }
+
+    /// Writes a number that begins in the last bits of a byte, whose others are `pattern`.
+    @inline(__always)
+    mutating func write(_ number: Int, bits: UInt8, _ pattern: UInt8) {
+        let mask = 1 << Int(bits) - 1
+        if number < mask { return put(pattern | UInt8(number)) }
+        put(pattern | UInt8(mask))
+        var rest = number - mask
+        while rest >= 0x80 {
+            put(UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        put(UInt8(rest))
+    }
+
+    mutating func write(_ text: UnsafeRawBufferPointer, isCompact: Bool) {
+        if isCompact {
+            let count = HuffmanCode.standard.byteCount(text)
+            if count < text.count {
+                write(count, bits: 7, 0x80)
+                end = UnsafeMutableRawPointer(
+                    HuffmanCode.standard.encode(text, into: end.assumingMemoryBound(to: UInt8.self)))
+                return
+            }
+        }
+        write(text.count, bits: 7, 0)
+        guard let source = text.baseAddress else { return }
+        end.copyMemory(from: source, byteCount: text.count)
+        end += text.count
+    }
+
+    mutating func write(lowercasing text: UnsafeRawBufferPointer) {
+        write(text.count, bits: 7, 0)
+        for byte in text { put(byte.lowercased) }
+    }
+}

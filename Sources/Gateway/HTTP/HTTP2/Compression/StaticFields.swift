@@ -1,0 +1,71 @@
+/// The fields that everybody knows, RFC 7541 appendix A.
+struct StaticFields: Sendable {
+    /// It stays for as long as the process.
+    static let standard = StaticFields()
+    static let count = 61
+
+    private static let fields: [(StaticString, StaticString)] = [
+        (":authority", ""), (":method", "GET"), (":method", "POST"), (":path", "/"), (":path", "/index.html"),
+        (":scheme", "http"), (":scheme", "https"), (":status", "200"), (":status", "204"), (":status", "206"),
+        (":status", "304"), (":status", "400"), (":status", "404"), (":status", "500"), ("accept-charset", ""),
+        ("accept-encoding", "gzip, deflate"), ("accept-language", ""), ("accept-ranges", ""), ("accept", ""),
+        ("access-control-allow-origin", ""), ("age", ""), ("allow", ""), ("authorization", ""), ("cache-control", ""),
+        ("content-disposition", ""), ("content-encoding", ""), ("content-language", ""), ("content-length", ""),
+        ("content-location", ""), ("content-range", ""), ("content-type", ""), ("cookie", ""), ("date", ""),
+        ("etag", ""),
+        ("expect", ""), ("expires", ""), ("from", ""), ("host", ""), ("if-match", ""), ("if-modified-since", ""),
+        ("if-none-match", ""), ("if-range", ""), ("if-unmodified-since", ""), ("last-modified", ""), ("link", ""),
+        ("location", ""), ("max-forwards", ""), ("proxy-authenticate", ""), ("proxy-authorization", ""), ("range", ""),
+        ("referer", ""), ("refresh", ""), ("retry-after", ""), ("server", ""), ("set-cookie", ""),
+        ("strict-transport-security", ""), ("transfer-encoding", ""), ("user-agent", ""), ("vary", ""), ("via", ""),
+        ("www-authenticate", ""),
+    ]
+    private static let places = 256
+
+    /// From 1 on.
+    private nonisolated(unsafe) let entries: UnsafeMutablePointer<StreamField>
+    /// By what a name hashes to, or the next place behind it: the first field of that name; 0 for none.
+    private nonisolated(unsafe) let firsts: UnsafeMutablePointer<UInt8>
+
+    private init() {
+        entries = .allocate(capacity: Self.count + 1)
+        firsts = .allocate(capacity: Self.places)
+        firsts.initialize(repeating: 0, count: Self.places)
+        for (index, (name, value)) in zip(1..., Self.fields) {
+            let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+            let value = UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount)
+            let field = StreamField(name: name, value: value, role: StreamField.Role(name), isSound: true)
+            (entries + index).initialize(to: field)
+            let hash = TextHash.hash(name)
+            guard first(name, hash) == 0 else { continue }
+            var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
+            while firsts[place] != 0 { place = (place + 1) & (Self.places - 1) }
+            firsts[place] = UInt8(index)
+        }
+    }
+
+    @inline(__always)
+    subscript(index: Int) -> StreamField { entries[index] }
+
+    /// The first field of a name, with what that hashes to; 0 when there is none.
+    func first(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
+        var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
+        while firsts[place] != 0 {
+            if entries[Int(firsts[place])].name.isExactly(name) { return Int(firsts[place]) }
+            place = (place + 1) & (Self.places - 1)
+        }
+        return 0
+    }
+
+    /// The field of the same name as the one at `index` that has this value; nil when there is none.
+    func index(of value: UnsafeRawBufferPointer, from index: Int) -> Int? {
+        var index = index
+        while !entries[index].value.isEmpty {
+            if entries[index].value.isExactly(value) { return index }
+            let name = entries[index].name
+            index += 1
+            guard index <= Self.count, entries[index].name.isExactly(name) else { return nil }
+        }
+        return nil
+    }
+}

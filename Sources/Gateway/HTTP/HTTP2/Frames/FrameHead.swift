@@ -1,0 +1,59 @@
+/// What a frame is, RFC 9113 section 6.
+enum FrameKind: UInt8 {
+    case data, headers, priority, reset, settings, pushPromise, ping, goAway, windowUpdate, continuation
+    /// RFC 9218 section 7.1.
+    case priorityUpdate = 16
+}
+
+struct FrameFlags: OptionSet {
+    let rawValue: UInt8
+    static let endStream = FrameFlags(rawValue: 1)
+    static let acknowledgement = FrameFlags(rawValue: 1)
+    static let endHeaders = FrameFlags(rawValue: 4)
+    static let padded = FrameFlags(rawValue: 8)
+    static let priority = FrameFlags(rawValue: 32)
+}
+
+/// What each frame begins with, RFC 9113 section 4.1.
+struct FrameHead {
+    static let byteCount = 9
+    /// Every peer takes so much at once, and the gateway takes no more.
+    static let longestPayload = 16 << 10
+
+    let kind: UInt8
+    let flags: FrameFlags
+    let stream: Int32
+    let length: Int
+
+    init(_ kind: FrameKind, _ flags: FrameFlags = [], stream: Int32 = 0, length: Int) {
+        (self.kind, self.flags, self.stream, self.length) = (kind.rawValue, flags, stream, length)
+    }
+
+    /// There must be `byteCount` bytes.
+    @inline(__always)
+    init(_ bytes: UnsafeRawBufferPointer) {
+        let start = UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self))
+        length = Int(start >> 8)
+        kind = UInt8(truncatingIfNeeded: start)
+        flags = FrameFlags(rawValue: bytes[4])
+        stream = Int32(bytes.number(at: 5) & 0x7fff_ffff)
+    }
+
+    /// Writes the head in front of a payload; where that begins.
+    @inline(__always)
+    @discardableResult
+    func write(to target: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
+        target.storeBytes(of: (UInt32(length) << 8 | UInt32(kind)).bigEndian, as: UInt32.self)
+        target.storeBytes(of: flags.rawValue, toByteOffset: 4, as: UInt8.self)
+        target.storeBytes(of: stream.bigEndian, toByteOffset: 5, as: Int32.self)
+        return target + Self.byteCount
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Four bytes, the highest first.
+    @inline(__always)
+    func number(at position: Int) -> UInt32 {
+        UInt32(bigEndian: loadUnaligned(fromByteOffset: position, as: UInt32.self))
+    }
+}

@@ -1,0 +1,132 @@
+/// Checks which fields a head has, and in which order, RFC 9113 section 8.
+package struct HeadRules {
+    package enum Section {
+        case request, response, trailer
+    }
+
+    package enum Verdict {
+        case goesOn
+        /// It says nothing, and goes no further.
+        case isIdle
+        case isMalformed
+    }
+
+    private struct Seen: OptionSet {
+        let rawValue: UInt16
+        static let ordinary = Seen(rawValue: 1 << 12)
+        static let connect = Seen(rawValue: 1 << 13)
+        static let options = Seen(rawValue: 1 << 14)
+        static let asterisk = Seen(rawValue: 1 << 15)
+
+        init(rawValue: UInt16) { self.rawValue = rawValue }
+        init(_ role: StreamField.Role) { rawValue = 1 << UInt16(role.rawValue) }
+    }
+
+    package let section: Section
+    private var seen: Seen = []
+    /// Of a response.
+    private(set) var status: UInt16 = 0
+    /// Of the body, where it is stated.
+    private(set) var length: UInt64?
+
+    package init(_ section: Section) { self.section = section }
+
+    @inline(__always)
+    package mutating func judge(_ field: StreamField) -> Verdict {
+        guard field.isSound else { return .isMalformed }
+        if field.role == .ordinary || field.role == .priority {
+            seen.insert(.ordinary)
+            return .goesOn
+        }
+        return field.role.isPseudo ? judgePseudo(field) : judgeOther(field)
+    }
+
+    private mutating func judgePseudo(_ field: StreamField) -> Verdict {
+        let isMisplaced = section == .trailer || seen.contains(.ordinary) || !seen.isDisjoint(with: Seen(field.role))
+        guard !isMisplaced, (field.role == .status) == (section == .response), !field.value.isEmpty else {
+            return .isMalformed
+        }
+        seen.insert(Seen(field.role))
+        switch field.role {
+        case .status: return readStatus(field.value) ? .goesOn : .isMalformed
+        case .method:
+            if field.value.isExactly("CONNECT") { seen.insert(.connect) }
+            if field.value.isExactly("OPTIONS") { seen.insert(.options) }
+            return field.value.allSatisfy { ByteSet.token.contains($0) } ? .goesOn : .isMalformed
+        case .path:
+            if field.value.isExactly("*") { seen.insert(.asterisk) }
+            return Self.isOneWord(field.value) ? .goesOn : .isMalformed
+        case .authority, .scheme, .protocol: return Self.isOneWord(field.value) ? .goesOn : .isMalformed
+        case .unknownPseudo, .ordinary, .host, .length, .trailers, .priority, .connection: return .isMalformed
+        }
+    }
+
+    private static func isOneWord(_ value: UnsafeRawBufferPointer) -> Bool { value.allSatisfy { $0 > .space } }
+
+    private mutating func readStatus(_ value: UnsafeRawBufferPointer) -> Bool {
+        guard value.count == 3, value.allSatisfy({ $0 &- 0x30 < 10 }) else { return false }
+        status = value.reduce(0) { $0 * 10 + UInt16($1 - 0x30) }
+        // There are no upgrades.
+        return status >= 100 && status != 101
+    }
+
+    private mutating func judgeOther(_ field: StreamField) -> Verdict {
+        seen.insert(.ordinary)
+        switch field.role {
+        case .host:
+            guard section == .request else { return .goesOn }
+            let isFirst = seen.isDisjoint(with: Seen(.host)) && !field.value.isEmpty && Self.isOneWord(field.value)
+            seen.insert(Seen(.host))
+            return isFirst ? .goesOn : .isMalformed
+        case .length:
+            if section == .trailer { return .isIdle }
+            guard length == nil, let stated = Self.number(field.value), status >= 200 || section == .request else {
+                return .isMalformed
+            }
+            if status == 204 { return stated == 0 ? .isIdle : .isMalformed }
+            length = stated
+            return .goesOn
+        case .trailers: return field.value.isSame(as: Self.trailers) ? .goesOn : .isMalformed
+        case .connection, .ordinary, .priority, .authority, .method, .path, .scheme, .protocol, .status, .unknownPseudo:
+            return .isMalformed
+        }
+    }
+
+    private static var trailers: UnsafeRawBufferPointer {
+        let text: StaticString = "trailers"
+        return UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+    }
+
+    private static func number(_ value: UnsafeRawBufferPointer) -> UInt64? {
+        guard 1...18 ~= value.count, value.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
+        return value.reduce(0) { $0 * 10 + UInt64($1 - 0x30) }
+    }
+
+    /// Whether the head has all that it needs.
+    /// - Parameter isEnd: nothing follows it.
+    package func isWhole(isEnd: Bool) -> Bool {
+        switch section {
+        case .trailer: return isEnd
+        case .response: return status >= 200 || status > 0 && !isEnd
+        case .request: break
+        }
+        let hasAddress = seen.contains(Seen(.path)) && seen.contains(Seen(.scheme))
+        if seen.contains(.connect), !seen.contains(Seen(.protocol)) {
+            return seen.contains(Seen(.authority)) && seen.isDisjoint(with: [Seen(.path), Seen(.scheme)])
+        }
+        guard hasAddress, seen.contains(Seen(.method)), !seen.contains(.asterisk) || seen.contains(.options) else {
+            return false
+        }
+        if seen.contains(Seen(.protocol)) { return seen.contains(.connect) && seen.contains(Seen(.authority)) }
+        return !seen.isDisjoint(with: [Seen(.authority), Seen(.host)])
+    }
+
+    /// How long the body has to be; nil where that is not known. It is never as long as a head without one says.
+    package func bodyLength(toHead isHead: Bool) -> UInt64? {
+        switch section {
+        case .request: seen.contains(.connect) ? nil : length
+        case .response: isHead || status == 204 || status == 304 ? 0 : length
+        case .trailer: nil
+        }
+    }
+}

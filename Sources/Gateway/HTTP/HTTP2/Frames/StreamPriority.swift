@@ -1,0 +1,31 @@
+/// In which order the streams of a connection are sent, RFC 9218 section 4.
+package struct StreamPriority: Hashable, Sendable {
+    /// From 0, the first, to 7.
+    package private(set) var urgency: UInt8 = 3
+    /// It takes turns with others of the same urgency. For whoever says nothing, so that a long answer does not hold up the others.
+    package private(set) var isIncremental = true
+
+    package init() {}
+
+    /// Reads the field `Priority`, a dictionary of RFC 9651. Members that are neither of these are passed over.
+    package init(_ field: UnsafeRawBufferPointer) {
+        isIncremental = false
+        var start = 0
+        while start < field.count {
+            let end = field[start...].firstIndex(of: .comma) ?? field.count
+            while start < end, field[start].isWhitespace { start += 1 }
+            read(UnsafeRawBufferPointer(rebasing: field[start..<end]))
+            start = end + 1
+        }
+    }
+
+    private mutating func read(_ member: UnsafeRawBufferPointer) {
+        let hasValue = member.count > 2 && member[1] == UInt8(ascii: "=")
+        if member.first == UInt8(ascii: "u"), hasValue, member[2] &- 0x30 < 8 { urgency = member[2] - 0x30 }
+        if member.first == UInt8(ascii: "i") {
+            isIncremental =
+                hasValue
+                ? member.count > 3 && member[3] == UInt8(ascii: "1") : !member.dropFirst().contains { $0 > 0x3b }
+        }
+    }
+}

@@ -1,0 +1,210 @@
+/// Writes the frames that a connection says (RFC 9113 section 6). They wait in its output until the end of the turn.
+enum FrameWriter {
+    /// Of data, which waits on its stream where there is more. Heads and answers come on top.
+    private static let dataCapacity = 256 << 10
+    /// A connection that has more to say, which nobody takes, ends.
+    private static let outputCapacity = BufferPool.hugeCapacity
+    /// A smaller piece is one that a window has cut off.
+    private static let smallestPiece = 256
+
+    /// Room behind the output; nil when there would be too much, or when nothing more is said.
+    @inline(__always)
+    private static func reserve(_ count: Int, _ carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutableRawPointer? {
+        guard carrier.pointee.isSpeaking else { return nil }
+        guard Int(carrier.pointee.output.count) + count <= outputCapacity else {
+            carrier.pointee.fault = .enhanceYourCalm
+            return nil
+        }
+        return carrier.pointee.store.pointee.pool.reserve(count, behind: &carrier.pointee.output)
+    }
+
+    /// A frame with up to eight bytes, which are the last ones of `content`.
+    static func write(
+        _ kind: FrameKind, _ flags: FrameFlags = [], on stream: Int32 = 0, _ content: UInt64 = 0, bytes: Int = 0,
+        to carrier: UnsafeMutablePointer<Carrier>
+    ) {
+        guard let target = reserve(FrameHead.byteCount + 8, carrier) else { return }
+        let payload = FrameHead(kind, flags, stream: stream, length: bytes).write(to: target)
+        payload.storeBytes(of: (content << UInt64(64 - 8 * max(bytes, 1))).bigEndian, as: UInt64.self)
+        carrier.pointee.output.grow(by: FrameHead.byteCount + bytes)
+        carrier.pointee.store.pointee.markDirty(carrier)
+    }
+
+    static func write(_ settings: KeyValuePairs<UInt16, Int>, to carrier: UnsafeMutablePointer<Carrier>) {
+        let count = 6 * settings.count
+        guard var target = reserve(FrameHead.byteCount + count, carrier) else { return }
+        target = FrameHead(.settings, length: count).write(to: target)
+        for (setting, value) in settings {
+            target.storeBytes(of: setting.bigEndian, as: UInt16.self)
+            target.storeBytes(of: UInt32(value).bigEndian, toByteOffset: 2, as: UInt32.self)
+            target += 6
+        }
+        carrier.pointee.output.grow(by: FrameHead.byteCount + count)
+    }
+
+    /// Has the peer send no more than that beyond what it has sent.
+    static func open(by count: Int32, _ stream: Int32, _ carrier: UnsafeMutablePointer<Carrier>) {
+        if count > 0 { write(.windowUpdate, on: stream, UInt64(count), bytes: 4, to: carrier) }
+    }
+
+    /// Says which stream was the last one, and why.
+    static func sayFarewell(_ last: Int32, _ reason: StreamError, to carrier: UnsafeMutablePointer<Carrier>) {
+        write(.goAway, [], UInt64(last) << 32 | UInt64(reason.rawValue), bytes: 8, to: carrier)
+    }
+
+    // Heads.
+
+    /// Writes the fields of the thread as a head. Both ends remember fields in the order in which heads are sent, so that none may wait.
+    static func writeHead(on channel: UnsafeMutablePointer<StreamChannel>, isEnd: Bool) {
+        let carrier = channel.pointee.carrier
+        let store = carrier.pointee.store
+        let room = store.pointee.fields.roomForHead
+        let most = room / FrameHead.longestPayload + 1
+        guard let start = reserve(room + most * FrameHead.byteCount, carrier) else { return }
+        let payload = start + FrameHead.byteCount
+        let length = carrier.pointee.encoder.encode(store.pointee.fields, to: payload) - payload
+        var flags: FrameFlags = isEnd ? .endStream : []
+        if length <= FrameHead.longestPayload {
+            flags.insert(.endHeaders)
+            FrameHead(.headers, flags, stream: channel.pointee.id, length: length).write(to: start)
+            carrier.pointee.output.grow(by: FrameHead.byteCount + length)
+        } else {
+            let pieces = split(payload, length, channel.pointee.id)
+            FrameHead(.headers, flags, stream: channel.pointee.id, length: FrameHead.longestPayload).write(to: start)
+            carrier.pointee.output.grow(by: pieces * FrameHead.byteCount + length)
+        }
+        store.pointee.markDirty(carrier)
+        if isEnd { StreamEnds.sentEnd(of: channel) }
+    }
+
+    /// Makes room for the heads of further frames in a long block; how many frames it has.
+    private static func split(_ payload: UnsafeMutableRawPointer, _ length: Int, _ stream: Int32) -> Int {
+        let longest = FrameHead.longestPayload
+        let last = (length - 1) / longest
+        for piece in stride(from: last, to: 0, by: -1) {
+            let (start, count) = (piece * longest, min(longest, length - piece * longest))
+            let target = payload + start + piece * FrameHead.byteCount
+            target.copyMemory(from: payload + start, byteCount: count)
+            FrameHead(.continuation, piece == last ? .endHeaders : [], stream: stream, length: count)
+                .write(to: target - FrameHead.byteCount)
+        }
+        return last + 1
+    }
+
+    // Data.
+
+    /// Writes what waits on streams, as far as windows and room allow.
+    static func writeWaiting(_ carrier: UnsafeMutablePointer<Carrier>) {
+        let store = carrier.pointee.store
+        while hasRoom(carrier), let channel = firstInTurn(carrier) {
+            _ = writePiece(of: channel, carrier)
+            if !channel.pointee.hasOutput {
+                store.pointee.stopWaiting(channel)
+            } else if channel.pointee.priority.isIncremental {
+                store.pointee.stopWaiting(channel)
+                store.pointee.wait(channel)
+            }
+        }
+    }
+
+    @inline(__always)
+    private static func hasRoom(_ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
+        let needed = FrameHead.longestPayload + FrameHead.byteCount
+        return Int(carrier.pointee.output.count) + needed <= dataCapacity && carrier.pointee.fault == nil
+    }
+
+    /// The most urgent stream that can send something, and of those the one that waits longest.
+    private static func firstInTurn(_ carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>? {
+        var first: UnsafeMutablePointer<StreamChannel>?
+        var next = carrier.pointee.firstWaiting
+        while let channel = next {
+            next = channel.pointee.nextWaiting
+            let isOpen =
+                channel.pointee.outputCount == 0 || min(carrier.pointee.sendWindow, channel.pointee.sendWindow) > 0
+            guard isOpen, first.map({ channel.pointee.priority.urgency < $0.pointee.priority.urgency }) ?? true else {
+                continue
+            }
+            first = channel
+        }
+        return first
+    }
+
+    /// Writes as much of a stream as there is room and a window for.
+    static func writeData(of channel: UnsafeMutablePointer<StreamChannel>) {
+        let carrier = channel.pointee.carrier
+        while channel.pointee.hasOutput, hasRoom(carrier), writePiece(of: channel, carrier) {}
+    }
+
+    /// Writes the next frame of a stream's data, and its end with the last one. False when a window is closed.
+    private static func writePiece(
+        of channel: UnsafeMutablePointer<StreamChannel>, _ carrier: UnsafeMutablePointer<Carrier>
+    ) -> Bool {
+        let there = channel.pointee.outputCount
+        let window = Int(max(0, min(carrier.pointee.sendWindow, channel.pointee.sendWindow)))
+        let count = min(there, window, FrameHead.longestPayload)
+        guard count > 0 || there == 0, admit(count, of: there, carrier) else { return false }
+        let isLast = count == there && channel.pointee.flags.contains(.outputEnded)
+        let hasTrailer = isLast && !channel.pointee.outputTrailer.isEmpty
+        if count > 0 || !hasTrailer {
+            // The frames that follow get room with the first one.
+            let ahead = max(count, min(there, dataCapacity - Int(carrier.pointee.output.count)))
+            let frames = ahead / FrameHead.longestPayload + 1
+            guard let target = reserve(ahead + frames * FrameHead.byteCount, carrier) else { return false }
+            let flags: FrameFlags = isLast && !hasTrailer ? .endStream : []
+            let payload = FrameHead(.data, flags, stream: channel.pointee.id, length: count).write(to: target)
+            take(count, of: channel, to: payload)
+            carrier.pointee.output.grow(by: FrameHead.byteCount + count)
+            carrier.pointee.sendWindow -= Int32(count)
+            channel.pointee.sendWindow -= Int32(count)
+        }
+        if hasTrailer {
+            writeTrailer(channel, carrier)
+        } else if isLast {
+            StreamEnds.sentEnd(of: channel)
+        } else if count == there {
+            StreamEnds.sentAll(of: channel)
+        }
+        return true
+    }
+
+    /// False when the peer has opened its windows by a few bytes again and again. Once is the rest of a window.
+    private static func admit(_ count: Int, of there: Int, _ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
+        let (isCut, wasCut) = (count < there && count < smallestPiece, carrier.pointee.wasCut)
+        carrier.pointee.wasCut = isCut
+        if !isCut || !wasCut || StreamEnds.note(.windows, carrier) { return true }
+        carrier.pointee.fault = .enhanceYourCalm
+        return false
+    }
+
+    /// Takes the next bytes that a stream is to send.
+    private static func take(
+        _ count: Int, of channel: UnsafeMutablePointer<StreamChannel>, to target: UnsafeMutableRawPointer
+    ) {
+        let store = channel.pointee.carrier.pointee.store
+        let held = min(count, Int(channel.pointee.output.count))
+        if held > 0, let source = channel.pointee.output.bytes.baseAddress {
+            target.copyMemory(from: source, byteCount: held)
+            store.pointee.pool.removeFirst(held, of: &channel.pointee.output)
+        }
+        if count > held, let source = channel.pointee.direct.baseAddress {
+            (target + held).copyMemory(from: source, byteCount: count - held)
+            channel.pointee.direct = UnsafeRawBufferPointer(rebasing: channel.pointee.direct[(count - held)...])
+        }
+        if channel.pointee.outputCount == 0, channel.pointee.flags.contains(.awaitsSent) {
+            channel.pointee.flags.remove(.awaitsSent)
+            channel.pointee.flags.insert(.sent)
+            store.pointee.enqueue(channel)
+        }
+    }
+
+    private static func writeTrailer(
+        _ channel: UnsafeMutablePointer<StreamChannel>, _ carrier: UnsafeMutablePointer<Carrier>
+    ) {
+        let store = carrier.pointee.store
+        store.pointee.fields.clear()
+        var lines = FieldLines(channel.pointee.outputTrailer.bytes, from: 0)
+        while let (name, value) = lines.next() { store.pointee.fields.add(name, value) }
+        writeHead(on: channel, isEnd: true)
+        store.pointee.pool.giveBack(&channel.pointee.outputTrailer)
+    }
+}

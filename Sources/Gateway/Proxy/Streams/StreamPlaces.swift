@@ -1,0 +1,44 @@
+/// The streams of one thread, found by connection and number.
+struct StreamPlaces {
+    private static let bits: UInt64 = 12
+
+    private let firsts = UnsafeMutablePointer<UnsafeMutablePointer<StreamChannel>?>.allocate(capacity: 1 << Int(bits))
+    /// Clients choose numbers, and must not be able to choose places.
+    private let factor = UInt64.random(in: 0 ... .max) | 1
+
+    init() { firsts.initialize(repeating: nil, count: 1 << Int(Self.bits)) }
+
+    func deallocate() { firsts.deallocate() }
+
+    @inline(__always)
+    private func place(_ id: Int32, _ carrier: UnsafeMutablePointer<Carrier>) -> Int {
+        let key = UInt64(UInt32(bitPattern: id)) | UInt64(carrier.pointee.slot.index) << 32
+        return Int(truncatingIfNeeded: (key &* factor) >> (64 - Self.bits))
+    }
+
+    func insert(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        let place = place(channel.pointee.id, channel.pointee.carrier)
+        channel.pointee.nextNeighbour = firsts[place]
+        firsts[place] = channel
+    }
+
+    func remove(_ channel: UnsafeMutablePointer<StreamChannel>) {
+        let place = place(channel.pointee.id, channel.pointee.carrier)
+        if firsts[place] == channel {
+            firsts[place] = channel.pointee.nextNeighbour
+            return
+        }
+        var previous = firsts[place]
+        while let one = previous, one.pointee.nextNeighbour != channel { previous = one.pointee.nextNeighbour }
+        previous?.pointee.nextNeighbour = channel.pointee.nextNeighbour
+    }
+
+    @inline(__always)
+    func find(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>? {
+        var next = firsts[place(id, carrier)]
+        while let channel = next, channel.pointee.id != id || channel.pointee.carrier != carrier {
+            next = channel.pointee.nextNeighbour
+        }
+        return next
+    }
+}

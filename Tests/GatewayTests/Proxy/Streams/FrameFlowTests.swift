@@ -1,0 +1,87 @@
+import Gateway
+import Posix
+import Testing
+
+/// How messages are cut into frames, and in which order these are sent.
+@Suite struct FrameFlowTests {
+    private typealias Frame = FrameWire.Frame
+
+    private static func open(
+        _ answer: @escaping @Sendable (Wire.Message) -> String
+    ) throws -> (backend: TestBackend, client: FrameWire) {
+        let backend = try TestBackend(answering: answer)
+        return (backend, try FrameWire(try TestGateway([backend.address], takesHTTP2: true)))
+    }
+
+    private static func answer(_ text: String, _ fields: String = "") -> String {
+        "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\(fields)\r\n\(text)"
+    }
+
+    @Test func framesMayComeInSingleBytes() throws {
+        let (backend, client) = try Self.open { Self.answer($0.text) }
+        let block = FrameWire.block(FrameWire.post("/", [("content-length", "3")]))
+        let padded = Frame(.data, flags: 9, stream: 1, [2] + Array("abc".utf8) + [0, 0])
+        let frames = [
+            Frame(.headers, flags: 4, stream: 1, block), Frame(.ping, [UInt8](repeating: 7, count: 8)), padded,
+        ]
+        for byte in frames.flatMap(\.bytes) { try client.wire.send([byte]) }
+        #expect(try client.response(1).text == "abc")
+        #expect(try client.next(.ping).payload == [UInt8](repeating: 7, count: 8))
+        #expect(backend.requests.first?.text == "abc")
+    }
+
+    /// Behind a field that is cut by the end of its frame.
+    @Test func longHeadsTakeSeveralFrames() throws {
+        let long = String(repeating: "long ", count: 5000) + "."
+        let (backend, client) = try Self.open { _ in Self.answer("", "X-Long: \(long)\r\n") }
+        let block = FrameWire.block(FrameWire.get("/", [("x-long", long)]))
+        try client.send(
+            Frame(.headers, flags: 1, stream: 1, Array(block[..<15_000])),
+            Frame(.continuation, flags: 4, stream: 1, Array(block[15_000...])))
+        #expect(try client.response(1)["x-long"] == long)
+        #expect(backend.requests.first?["x-long"] == long)
+        try client.request(3, FrameWire.get())
+        #expect(try client.response(3)["x-long"] == long)
+    }
+
+    @Test func longHeadsReachBackends() throws {
+        let long = String(repeating: "long ", count: 5000) + "."
+        let backend = try TestBackend { wire, _ in
+            let end = try FrameWire(serving: wire)
+            for _ in 0..<2 {
+                let request = try end.takeRequest()
+                #expect(request["x-long"] == long)
+                try end.answer(request, "ok")
+            }
+            _ = try end.next(.goAway)
+        }
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.upstreams[0].version = .http2
+        let gateway = try TestGateway(configuration, takesHTTP2: true)
+        let client = try gateway.connect()
+        for _ in 0..<2 {
+            try client.send("GET / HTTP/1.1\r\nHost: test\r\nX-Long: \(long)\r\n\r\n")
+            #expect(try client.message().text == "ok")
+        }
+    }
+
+    /// RFC 9218: what the client needs first comes first, once there is room again.
+    @Test func urgentAnswersComeFirst() throws {
+        let (_, client) = try Self.open { _ in Self.answer(String(repeating: "a", count: 70_000)) }
+        client.opensWindows = false
+        try client.request(1, FrameWire.get())
+        var count = 0
+        while count < 65_535 { count += try client.next(.data, on: 1).payload.count }
+        for (stream, priority) in [(UInt32(3), "u=5"), (5, "u=1"), (7, "u=6")] {
+            try client.request(stream, FrameWire.get("/", [("priority", priority)]))
+            _ = try client.next(.headers, on: stream)
+        }
+        // It says anew how much it hurries.
+        try client.send(Frame(type: 16, Frame.number(7) + Array("u=0".utf8)))
+        for _ in 0..<3 {
+            try client.send(Frame(.windowUpdate, Frame.number(1000)))
+            let data = try client.next(.data)
+            #expect(data.stream == 7 && data.payload.count == 1000)
+        }
+    }
+}

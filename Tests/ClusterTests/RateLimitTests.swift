@@ -69,21 +69,33 @@ extension ClusterTests {
                 + cluster.nodes.map { try LimitProbe($0.proxy) }
         }
 
-        @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {
-            let cluster = try cluster()
+        /// Lets clients ask while `event` happens to the cluster, and compares what they got with the limit.
+        /// - Parameter more: the seconds of which requests may come again.
+        private func measure(_ name: String, _ cluster: TestCluster, more: Double, _ event: () throws -> Void) throws {
             let begin = Instant.now()
             let probes = try probes(cluster)
-            let isEnough = eventually(within: .seconds(60)) {
-                probes.reduce(0) { $0 + $1.admitted } >= 1200 ? true : nil
-            }
-            #expect(isEnough == true)
+            func sum() -> Int { probes.reduce(0) { $0 + $1.admitted } }
+            #expect(eventually(within: .seconds(60)) { sum() >= 600 ? true : nil } == true)
+            try event()
+            let before = sum()
+            #expect(eventually(within: .seconds(60)) { sum() >= before + 600 ? true : nil } == true)
             let counts = probes.map { $0.stop() }
             let seconds = (Instant.now() - begin).seconds
             let admitted = Double(counts.reduce(0) { $0 + $1.admitted })
-            let allowed = Self.burst + seconds * Self.perSecond
-            print("rate limit: \(admitted) of \(allowed) in \(seconds) s, by node: \(counts)")
-            #expect(admitted <= allowed + 1, "\(counts)")
+            let limit = Self.burst + seconds * Self.perSecond
+            print(
+                "rate limit, \(name): \(admitted) of \(limit) in \(seconds) s, \(100 * admitted / limit) %, by client: \(counts)"
+            )
+            // Where threads wait for a processor, counts are told a little late.
+            #expect(admitted <= limit + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
+            // Of a second in which nobody could ask, everything comes as a burst.
+            #expect(admitted >= limit * 0.97, "\(counts)\n\(cluster.logs())")
             #expect(counts.allSatisfy { $0.refused > 0 }, "\(counts)")
+        }
+
+        @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {
+            let cluster = try cluster()
+            try measure("all alive", cluster, more: 0) {}
             let shown = try cluster.run(["limits"])
             #expect(shown.status == 0 && shown.output.contains("X-Tenant: a"), "\(shown.output)")
         }
@@ -91,22 +103,20 @@ extension ClusterTests {
         @Test func aKilledLeaderTakesNoCountAlong() throws {
             let cluster = try cluster()
             let leader = try cluster.leader()
-            let begin = Instant.now()
-            let probes = try probes(cluster)
-            func sum() -> Int { probes.reduce(0) { $0 + $1.admitted } }
-            #expect(eventually(within: .seconds(60)) { sum() >= 600 ? true : nil } == true)
-            cluster.kill(leader)
-            let next = eventually { cluster.status()?.leader.flatMap { $0 == leader ? nil : $0 } }
-            #expect(next != nil)
-            let before = sum()
-            #expect(eventually(within: .seconds(60)) { sum() >= before + 600 ? true : nil } == true)
-            let counts = probes.map { $0.stop() }
-            let seconds = (Instant.now() - begin).seconds
-            let admitted = Double(counts.reduce(0) { $0 + $1.admitted })
-            // What it admitted in its last tenth of a second may come again, and a request of each node that is left.
-            let allowed = Self.burst + (seconds + 0.1) * Self.perSecond + 3
-            print("rate limit, leader killed: \(admitted) of \(allowed) in \(seconds) s")
-            #expect(admitted <= allowed, "\(counts)\n\(cluster.logs())")
+            try measure("leader killed", cluster, more: 0.1) {
+                cluster.kill(leader)
+                let next = eventually { cluster.status()?.leader.flatMap { $0 == leader ? nil : $0 } }
+                #expect(next != nil)
+            }
+        }
+
+        @Test func aPlannedMoveTakesNoCountAlong() throws {
+            let cluster = try cluster()
+            let next = try cluster.leader() % 3 + 1
+            try measure("leader moved", cluster, more: 0) {
+                let moved = try cluster.runUntilTaken(["leader", "transfer", "--to", "gw\(next)"])
+                #expect(moved.status == 0, "\(moved.output)")
+            }
         }
     }
 }

@@ -6,34 +6,11 @@ import Raft
 ///
 /// The leader owns all counts. It usually has the virtual address, so most decisions need only local memory. Other nodes borrow
 /// requests from the leader. It counts them before it lends them, so the sum never exceeds a limit. Every node sends its changes
-/// to all others, because each of them can be the next leader. Without a leader, each node applies its part of every limit.
+/// to all others, because each of them can be the next leader. Without a leader, each node applies its part of every limit: see
+/// `LimitSuccession`.
 ///
 /// Pure but for the counts, which it shares with the workers: time, notes and questions come in, notes and decisions go out.
 package struct LimitAgent {
-    /// What this node sees of the cluster.
-    package struct Sight: Hashable, Sendable {
-        package enum Role: Hashable, Sendable {
-            case owner
-            case borrower(of: NodeID)
-            /// Nobody leads.
-            case alone
-        }
-
-        package var role: Role
-        package var voters: Int
-        /// The others with an open connection.
-        package var connected: [NodeID]
-        /// With each more there may be a process that knows nothing yet.
-        package var openedConnections: UInt64
-
-        package init(role: Role, voters: Int, connected: [NodeID], openedConnections: UInt64) {
-            self.role = role
-            self.voters = voters
-            self.connected = connected
-            self.openedConnections = openedConnections
-        }
-    }
-
     package enum Output: Sendable {
         case send(LimitNote, to: NodeID)
         case decided(PausedRequest, LimitDecision)
@@ -48,18 +25,24 @@ package struct LimitAgent {
         var since: Instant
     }
 
-    package static let interval = Nanoseconds.milliseconds(100)
+    /// From a request to the word of it. Others know it after a tenth of a second even where threads wait for a processor.
+    package static let interval = Nanoseconds.milliseconds(50)
     /// For which others may use what they were lent.
-    static let lease = Nanoseconds.milliseconds(100)
-    /// After which an owner that does not answer is taken for gone.
-    static let patience = Nanoseconds.milliseconds(50)
+    static let lease = Nanoseconds.milliseconds(50)
+    /// After which an owner that does not answer is taken for gone. A busy one is worth waiting for: this node knows less.
+    static let patience = Nanoseconds.milliseconds(500)
     /// From one look for memory that nobody needs to the next.
     private static let tidying = Nanoseconds.seconds(10)
     /// Of all counts, so many are told to a new process at a time.
     private static let changesAtOnce = 10_000
+    private static let mostEarlyQuestions = 1000
 
     private let counts: LimitCounts
-    private var sight = Sight(role: .alone, voters: 1, connected: [], openedConnections: 0)
+    private var succession = LimitSuccession()
+    /// Of nodes that have seen before this one that it owns the counts.
+    private var earlyQuestions: [(question: LimitQuestion, node: NodeID, at: Instant)] = []
+    /// Of the last owner, for the next one.
+    private var unusedLoans: [LimitQuestion] = []
     private var asked: [UInt64: Asked] = [:]
     /// Not sent yet.
     private var questions: [LimitQuestion] = []
@@ -74,36 +57,64 @@ package struct LimitAgent {
     /// When `turn` is due.
     package var nextDeadline: Instant {
         let answers = asked.values.reduce(Instant.distantFuture) { min($0, $1.since + Self.patience) }
-        return min(nextTelling, nextTidying, answers)
+        return min(nextTelling, nextTidying, answers, succession.nextDeadline)
     }
 
     package mutating func follow(_ sight: Sight, at now: Instant) {
-        let former = self.sight
-        self.sight = sight
-        if former.openedConnections != sight.openedConnections {
+        let isNew = succession.sight.openedConnections != sight.openedConnections
+        change(at: now) { $0.follow(sight, at: now) }
+        if isNew {
             nextPart = 0
             nextTelling = now
-        }
-        if former.role != sight.role || former.voters != sight.voters {
-            counts.share =
-                switch sight.role {
-                case .owner: 1
-                case .borrower: 0
-                case .alone: UInt32(max(sight.voters, 1))
-                }
-            // The new owner needs the latest counts.
-            tellChanges(at: now)
-            askAnew(at: now)
+            tellStanding()
         }
         noteChange(at: now)
     }
 
     /// This node asks and tells nobody any more.
     package mutating func end(at now: Instant) -> [Output] {
-        var last = sight
+        var last = succession.sight
         last.role = .alone
-        follow(last, at: now)
+        // There is no time to wait for others.
+        succession = LimitSuccession()
+        succession.follow(last, at: now)
+        takeCourse(at: now)
         return turn(at: now)
+    }
+
+    private mutating func change(at now: Instant, _ body: (inout LimitSuccession) -> Void) {
+        let former = succession.course
+        body(&succession)
+        if succession.course != former { takeCourse(at: now) }
+    }
+
+    /// Whoever decides in another way than before tells the others what it has let through until now.
+    private mutating func takeCourse(at now: Instant) {
+        switch succession.course {
+        // What was lent counts until then.
+        case .waiting: break
+        case .part(let count): take(.part(of: count), at: now)
+        case .borrower: take(.lent(elsePartOf: UInt32(max(succession.sight.voters, 1))), at: now)
+        case .owner: take(.all, at: now)
+        }
+        tellStanding()
+        askAnew(at: now)
+        switch succession.course {
+        case .waiting, .part: return
+        case .borrower: questions += unusedLoans
+        case .owner:
+            for loan in unusedLoans { _ = lend(loan, at: now) }
+            for early in earlyQuestions where now - early.at < Self.patience {
+                answer([early.question], early.node, at: now)
+            }
+        }
+        (unusedLoans, earlyQuestions) = ([], [])
+    }
+
+    private mutating func take(_ mode: LimitMode, at now: Instant) {
+        let (uses, returned) = counts.change(to: mode, at: now)
+        unusedLoans += returned
+        send(uses) { .uses($0) }
     }
 
     /// Decides about the waiting requests, or asks the new owner.
@@ -111,12 +122,26 @@ package struct LimitAgent {
         let waiting = asked
         asked = [:]
         questions = []
-        if sight.role.owner == nil {
-            for index in 0..<LimitCounts.partCount { counts.withPart(index) { $0.dropLeases() } }
-        }
         for (key, asked) in waiting {
             for waiter in asked.waiters { ask(LimitAsk(key: key, terms: asked.terms, waiter: waiter), at: now) }
         }
+    }
+
+    private mutating func tellStanding() {
+        for node in succession.sight.connected {
+            let standing: LimitStanding =
+                switch succession.course {
+                case .owner: .owner
+                case .borrower(of: node): .borrowerOfReceiver
+                case .borrower, .part, .waiting: .other
+                }
+            outputs.append(.send(.standing(standing), to: node))
+        }
+    }
+
+    /// Who is to be asked, if anybody.
+    private var owner: NodeID? {
+        if case .borrower(let owner) = succession.course { owner } else { nil }
     }
 
     /// There is something to tell.
@@ -126,7 +151,7 @@ package struct LimitAgent {
     }
 
     package mutating func ask(_ ask: LimitAsk, at now: Instant) {
-        guard sight.role.owner != nil else { return decide(ask, at: now) }
+        guard owner != nil || succession.course == .waiting else { return decide(ask, at: now) }
         noteChange(at: now)
         if asked[ask.key]?.waiters.append(ask.waiter) != nil { return }
         // Others may have got a lease since this one asked.
@@ -145,26 +170,39 @@ package struct LimitAgent {
     package mutating func received(_ note: LimitNote, from node: NodeID, at now: Instant) {
         switch note {
         case .changes(let changes):
-            // Only the owner knows better than this node.
-            let adds = sight.role != .borrower(of: node)
-            for change in changes { counts.withPart(of: change.key) { $0.adopt(change, adds: adds, at: now) } }
+            for change in changes { counts.withPart(of: change.key) { $0.adopt(change, at: now) } }
             nextTidying = min(nextTidying, now + Self.tidying)
-        case .questions(let questions):
-            guard sight.role == .owner else { return }
-            var answers: [LimitAnswer] = []
-            for question in questions {
-                let answer = counts.withPart(of: question.key) { part in
-                    var isNews = false
-                    return part.lend(question, at: now, isNews: &isNews)
-                }
-                if question.waiting > 0 { answers.append(answer) }
+        case .uses(let uses):
+            let isLenders = succession.isLender(node)
+            let isOwners = owner == node
+            for use in uses {
+                counts.withPart(of: use.key) { $0.add(use, isLenders: isLenders, isOwners: isOwners, at: now) }
             }
-            noteChange(at: now)
-            if !answers.isEmpty { outputs.append(.send(.answers(answers), to: node)) }
+            nextTidying = min(nextTidying, now + Self.tidying)
+        case .standing(let standing): change(at: now) { $0.heard(standing, from: node, at: now) }
+        case .questions(let questions):
+            if succession.course == .owner { return answer(questions, node, at: now) }
+            earlyQuestions.removeAll { now - $0.at >= Self.patience }
+            let room = Self.mostEarlyQuestions - earlyQuestions.count
+            earlyQuestions += questions.prefix(room).map { ($0, node, now) }
         case .answers(let answers):
-            guard sight.role == .borrower(of: node) else { return }
+            guard owner == node else { return }
             for answer in answers { take(answer, at: now) }
         }
+    }
+
+    private mutating func answer(_ questions: [LimitQuestion], _ node: NodeID, at now: Instant) {
+        var answers: [LimitAnswer] = []
+        for question in questions {
+            let answer = lend(question, at: now)
+            if question.waiting > 0 { answers.append(answer) }
+        }
+        noteChange(at: now)
+        if !answers.isEmpty { outputs.append(.send(.answers(answers), to: node)) }
+    }
+
+    private func lend(_ question: LimitQuestion, at now: Instant) -> LimitAnswer {
+        counts.withPart(of: question.key) { $0.lend(question, at: now) }
     }
 
     private mutating func take(_ answer: LimitAnswer, at now: Instant) {
@@ -191,6 +229,7 @@ package struct LimitAgent {
     /// To be called after all that had come, and at `nextDeadline`.
     /// - Returns: what is to be done.
     package mutating func turn(at now: Instant) -> [Output] {
+        change(at: now) { $0.turn(at: now) }
         giveUpAsking(at: now)
         sendQuestions(at: now)
         if now >= nextTelling {
@@ -214,8 +253,7 @@ package struct LimitAgent {
             for waiter in question.waiters {
                 let decision = counts.withPart(of: key) { part in
                     var isNews = false
-                    return part.take(
-                        key, question.terms, share: UInt32(max(sight.voters, 1)), at: now, isNews: &isNews)
+                    return part.takeUnasked(key, question.terms, at: now, isNews: &isNews)
                 }
                 outputs.append(.decided(waiter, decision))
             }
@@ -223,7 +261,7 @@ package struct LimitAgent {
     }
 
     private mutating func sendQuestions(at now: Instant) {
-        guard let owner = sight.role.owner else { return }
+        guard let owner else { return }
         for (key, question) in asked where question.told == 0 {
             asked[key]!.told = question.waiters.count
             let former = counts.withPart(of: key) { $0.endLease(of: key) }
@@ -239,9 +277,15 @@ package struct LimitAgent {
     }
 
     private mutating func tellChanges(at now: Instant) {
-        let changes = counts.takeChanges(at: now)
-        for part in changes.inParts(of: LimitNote.limit) {
-            for node in sight.connected { outputs.append(.send(.changes(part), to: node)) }
+        // A part of the counts is told when somebody owns them.
+        if case .part = succession.course { return }
+        send(counts.takeUses(at: now)) { .uses($0) }
+    }
+
+    /// To all others.
+    private mutating func send<Element>(_ list: [Element], _ note: ([Element]) -> LimitNote) {
+        for part in list.inParts(of: LimitNote.limit) {
+            for node in succession.sight.connected { outputs.append(.send(note(part), to: node)) }
         }
     }
 
@@ -254,39 +298,23 @@ package struct LimitAgent {
             nextPart += 1
         }
         if nextPart < LimitCounts.partCount { nextTelling = now + Self.interval }
-        for part in changes.inParts(of: LimitNote.limit) {
-            for node in sight.connected { outputs.append(.send(.changes(part), to: node)) }
-        }
+        send(changes) { .changes($0) }
     }
 
     /// What was lent and not used goes back.
     private mutating func endLeases(at now: Instant) {
-        guard sight.role.owner != nil else { return }
+        guard owner != nil else { return }
         var isLeft = false
         for index in 0..<LimitCounts.partCount {
             counts.withPart(index) { part in
                 part.endLeases(at: now) { key, lease in
-                    guard lease.rest > 0 else { return }
-                    questions.append(
-                        LimitQuestion(
-                            key: key, terms: lease.terms, waiting: 0, wanted: 0,
-                            returned: min(lease.rest, lease.terms.burst)))
+                    if lease.rest > 0 { questions.append(lease.returned(key)) }
                 }
                 isLeft = isLeft || part.hasLeases
             }
         }
         if isLeft { nextTelling = min(nextTelling, now + Self.interval) }
         sendQuestions(at: now)
-    }
-}
-
-extension LimitAgent.Sight.Role {
-    /// Nil where nobody is to be asked.
-    fileprivate var owner: NodeID? {
-        switch self {
-        case .borrower(let owner): owner
-        case .owner, .alone: nil
-        }
     }
 }
 

@@ -11,6 +11,29 @@ package struct LimitChange: Hashable, Sendable {
     }
 }
 
+/// What a node has let through by itself, as the owner of the counts or without one.
+package struct LimitUse: Hashable, Sendable {
+    package var key: UInt64
+    /// As in a `LimitChange`.
+    package var rest: Nanoseconds
+    /// What of it nobody else knows yet.
+    package var used: Nanoseconds
+
+    package init(key: UInt64, rest: Nanoseconds, used: Nanoseconds) {
+        self.key = key
+        self.rest = rest
+        self.used = used
+    }
+}
+
+/// How the sender of a note stands to the counts.
+package enum LimitStanding: UInt8, Hashable, Sendable {
+    case owner = 1
+    /// Whoever gets the note is the owner.
+    case borrowerOfReceiver = 2
+    case other = 3
+}
+
 /// What a node asks of the one that owns the counts.
 package struct LimitQuestion: Hashable, Sendable {
     package var key: UInt64
@@ -49,8 +72,11 @@ package enum LimitNote: Hashable, Sendable {
     case changes([LimitChange])
     case questions([LimitQuestion])
     case answers([LimitAnswer])
+    case uses([LimitUse])
+    /// Follows what the sender had to tell as what it was before.
+    case standing(LimitStanding)
 
-    /// In the place of the version of a `HandoverNote`, whose versions are all below it.
+    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
     private static let mark: UInt8 = 0xF1
     private static let version: UInt8 = 1
     /// Of one note, so that it fits.
@@ -72,6 +98,12 @@ package enum LimitNote: Hashable, Sendable {
         case .answers(let answers):
             writer.write(UInt8(3))
             writer.write(list: answers)
+        case .uses(let uses):
+            writer.write(UInt8(4))
+            writer.write(list: uses)
+        case .standing(let standing):
+            writer.write(UInt8(5))
+            writer.write(standing.rawValue)
         }
         return writer.bytes
     }
@@ -84,6 +116,12 @@ package enum LimitNote: Hashable, Sendable {
         case 1: self = .changes(try reader.readList("changes", limit: Self.limit))
         case 2: self = .questions(try reader.readList("questions", limit: Self.limit))
         case 3: self = .answers(try reader.readList("answers", limit: Self.limit))
+        case 4: self = .uses(try reader.readList("uses", limit: Self.limit))
+        case 5:
+            guard let standing = LimitStanding(rawValue: try reader.read()) else {
+                throw .invalid(what: "standing", offset: reader.offset - 1)
+            }
+            self = .standing(standing)
         case _: throw .invalid(what: "kind of note", offset: reader.offset - 1)
         }
         try reader.finish()
@@ -91,18 +129,30 @@ package enum LimitNote: Hashable, Sendable {
 }
 
 extension LimitChange: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init(key: try reader.read(), rest: try reader.readRest())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(rest.count)
     }
 }
 
+extension LimitUse: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(key: try reader.read(), rest: try reader.readRest(), used: try reader.readRest())
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(rest.count)
+        writer.write(used.count)
+    }
+}
+
 extension LimitQuestion: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         key = try reader.read()
         let interval = try reader.readRest()
         let burst = try reader.read(UInt32.self)
@@ -117,7 +167,7 @@ extension LimitQuestion: BinaryCodable {
         guard returned <= burst else { throw .invalid(what: "returned requests", offset: reader.offset) }
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(terms.interval.count)
         writer.write(terms.burst)
@@ -128,13 +178,13 @@ extension LimitQuestion: BinaryCodable {
 }
 
 extension LimitAnswer: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         key = try reader.read()
         lent = try reader.read()
         refused = try reader.readRest()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(key)
         writer.write(lent)
         writer.write(refused.count)

@@ -1,5 +1,15 @@
 import Posix
 
+/// What a node may decide by itself about the counts of a cluster.
+package enum LimitMode: Hashable, Sendable {
+    /// It owns them.
+    case all
+    /// Nobody owns them, and each of so many nodes has an equal part.
+    case part(of: UInt32)
+    /// What the owner lends to it. Where that does not answer, this node has an equal part.
+    case lent(elsePartOf: UInt32)
+}
+
 /// A part of all keys, with what this node may decide by itself: their counts, or what it was lent of them.
 package struct LimitPart: ~Copyable, Sendable {
     /// What the owner of the counts has lent to this node, or said of a key that has nothing left.
@@ -10,10 +20,18 @@ package struct LimitPart: ~Copyable, Sendable {
         var end: Instant
         /// When the owner has something for the key again.
         var refusedUntil: Instant
+        /// The owner has told all that it counts it.
+        var isKnown = false
+
+        /// Gives back what is left.
+        func returned(_ key: UInt64) -> LimitQuestion {
+            LimitQuestion(key: key, terms: terms, waiting: 0, wanted: 0, returned: min(rest, terms.burst))
+        }
     }
 
     private var table: LimitTable
-    /// Keys that have used something of which other nodes know nothing yet.
+    private var mode = LimitMode.part(of: 1)
+    /// Keys that have used something of which other nodes know nothing yet. Of a part of the counts nobody is told before it ends.
     private var changed: [UInt64] = []
     private var leases: [UInt64: Lease] = [:]
 
@@ -23,31 +41,44 @@ package struct LimitPart: ~Copyable, Sendable {
     var bytes: Int { table.bytes }
     var hasLeases: Bool { !leases.isEmpty }
 
-    /// - Parameters:
-    ///   - share: this node has an equal one with so many others, while nobody owns the counts; 1 for the owner; 0 where another
-    ///     node owns them.
-    ///   - isNews: other nodes are to be told of a key for the first time since `takeChanges`.
+    /// What this node lets through by itself counts so many times, as the other nodes let through as much.
+    private var weight: UInt64 {
+        switch mode {
+        case .all: 1
+        case .part(let count), .lent(let count): UInt64(count)
+        }
+    }
+
+    /// - Parameter isNews: other nodes are to be told of a key for the first time since `takeUses`.
     package mutating func take(
-        _ key: UInt64, _ terms: LimitTerms, share: UInt32, at now: Instant, isNews: inout Bool
+        _ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool
     ) -> LimitDecision {
-        if share == 0 { return takeLent(key, at: now) }
+        if case .lent = mode { return takeLent(key, at: now) }
+        return takeUnasked(key, terms, at: now, isNews: &isNews)
+    }
+
+    /// The same without the owner of the counts.
+    mutating func takeUnasked(
+        _ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool
+    ) -> LimitDecision {
         // Without a place the key has used nothing that would be worth one.
         guard let entry = table.findOrMake(key, at: now) else { return .admitted }
         let begin = max(entry.pointee.fullAt, now)
-        let wait = (begin + terms.interval) - (now + terms.span)
-        guard wait == .zero else { return .refused(wait) }
-        isNews = charge(entry, terms.interval * UInt64(share), from: begin)
+        let wait = (begin + terms.interval * weight) - (now + terms.span)
+        // A part is at least one request.
+        guard wait == .zero || begin == now else { return .refused(wait) }
+        isNews = charge(entry, terms.interval, from: begin)
         return .admitted
     }
 
     private mutating func charge(
         _ entry: UnsafeMutablePointer<LimitTable.Entry>, _ time: Nanoseconds, from begin: Instant
     ) -> Bool {
-        entry.pointee.fullAt = begin + time
-        let isFirst = entry.pointee.untold == 0
+        entry.pointee.fullAt = begin + time * weight
+        let isFirst = entry.pointee.untold == .zero
+        entry.pointee.untold = entry.pointee.untold + time
+        if case .part = mode { return isFirst }
         if isFirst { changed.append(entry.pointee.key) }
-        let sum = UInt64(entry.pointee.untold) + max(time.count / 1000, 1)
-        entry.pointee.untold = UInt32(clamping: sum)
         return isFirst
     }
 
@@ -63,11 +94,14 @@ package struct LimitPart: ~Copyable, Sendable {
     }
 
     /// A request that was admitted is refused for another reason.
-    package mutating func giveBack(_ key: UInt64, _ terms: LimitTerms, count: UInt32 = 1, share: UInt32) {
-        if share == 0 {
+    package mutating func giveBack(_ key: UInt64, _ terms: LimitTerms, count: UInt32 = 1) {
+        if case .lent = mode {
             leases[key]?.rest += count
-        } else {
-            table.find(key)?.pointee.fullAt.retreat(terms, count, share)
+        } else if let entry = table.find(key) {
+            let time = terms.interval * UInt64(count)
+            let untold = min(entry.pointee.untold, time)
+            entry.pointee.fullAt = entry.pointee.fullAt - (untold * weight + (time - untold))
+            entry.pointee.untold = entry.pointee.untold - untold
         }
     }
 
@@ -87,39 +121,74 @@ package struct LimitPart: ~Copyable, Sendable {
 
     // What other nodes know.
 
-    /// What has changed since the last call.
-    mutating func takeChanges(at now: Instant, into changes: inout [LimitChange]) {
-        for key in changed {
-            guard let entry = table.find(key) else { continue }
-            entry.pointee.untold = 0
-            changes.append(LimitChange(key: key, rest: entry.pointee.fullAt - now))
+    /// Begins to decide in another way.
+    /// - Parameters:
+    ///   - uses: the others are to be told of it.
+    ///   - returned: what was lent and not used, for the next owner of the counts.
+    package mutating func change(
+        to mode: LimitMode, at now: Instant, into uses: inout [LimitUse], _ returned: inout [LimitQuestion]
+    ) {
+        takeUses(at: now, into: &uses)
+        // What a dead owner did not tell is forgotten anyway.
+        for (key, lease) in leases where lease.rest > 0 && lease.isKnown { returned.append(lease.returned(key)) }
+        leases = [:]
+        self.mode = mode
+    }
+
+    /// What this node has let through by itself since the last call.
+    mutating func takeUses(at now: Instant, into uses: inout [LimitUse]) {
+        let weight = weight
+        if case .part = mode {
+            table.forEach { entry in
+                if entry.pointee.untold > .zero { uses.append(entry.pointee.tell(weight, at: now)) }
+            }
+        } else {
+            for key in changed {
+                if let entry = table.find(key) { uses.append(entry.pointee.tell(weight, at: now)) }
+            }
         }
         changed.removeAll(keepingCapacity: changed.count <= 1024)
     }
 
     /// All that is known of keys that have not everything.
     func all(at now: Instant, into changes: inout [LimitChange]) {
+        let weight = weight
         table.forEach { entry in
-            if entry.fullAt > now { changes.append(LimitChange(key: entry.key, rest: entry.fullAt - now)) }
+            var known = entry.pointee
+            let rest = known.tell(weight, at: now).rest
+            if rest > .zero { changes.append(LimitChange(key: known.key, rest: rest)) }
         }
     }
 
-    /// - Parameter adds: this node has counted by itself since: what it did not tell yet comes on top.
-    mutating func adopt(_ change: LimitChange, adds: Bool, at now: Instant) {
-        guard let entry = change.rest == .zero ? table.find(change.key) : table.findOrMake(change.key, at: now)
-        else { return }
-        let told = now + change.rest
-        entry.pointee.fullAt =
-            adds
-            ? max(entry.pointee.fullAt, told + .microseconds(UInt64(entry.pointee.untold))) : told
+    /// What another node knows.
+    mutating func adopt(_ change: LimitChange, at now: Instant) {
+        guard let entry = place(for: change.key, change.rest, at: now) else { return }
+        entry.pointee.fullAt = max(entry.pointee.fullAt, now + change.rest + entry.pointee.untold * weight)
+    }
+
+    /// Counts what another node has let through by itself.
+    /// - Parameters:
+    ///   - isLenders: this node has borrowed from it.
+    ///   - isOwners: it still owns the counts, and knows better than this node. Of a former owner others may know more.
+    mutating func add(_ use: LimitUse, isLenders: Bool, isOwners: Bool, at now: Instant) {
+        if isLenders { leases[use.key]?.isKnown = true }
+        guard let entry = place(for: use.key, use.rest, at: now) else { return }
+        let told = now + use.rest + entry.pointee.untold * weight
+        entry.pointee.fullAt = isOwners ? told : max(max(entry.pointee.fullAt, now) + use.used, told)
+    }
+
+    private mutating func place(
+        for key: UInt64, _ rest: Nanoseconds, at now: Instant
+    ) -> UnsafeMutablePointer<LimitTable.Entry>? {
+        rest == .zero ? table.find(key) : table.findOrMake(key, at: now)
     }
 
     // What is lent.
 
     /// Lends some requests to another node, of those that the key has left.
-    mutating func lend(_ question: LimitQuestion, at now: Instant, isNews: inout Bool) -> LimitAnswer {
+    mutating func lend(_ question: LimitQuestion, at now: Instant) -> LimitAnswer {
         let terms = question.terms
-        if question.returned > 0 { giveBack(question.key, terms, count: question.returned, share: 1) }
+        if question.returned > 0 { giveBack(question.key, terms, count: question.returned) }
         guard question.waiting > 0, let entry = table.findOrMake(question.key, at: now) else {
             return LimitAnswer(key: question.key, lent: question.waiting, refused: .zero)
         }
@@ -129,7 +198,7 @@ package struct LimitPart: ~Copyable, Sendable {
         let end = max(begin, now + LimitAgent.lease)
         let more = min(question.wanted, terms.rest(until: end, at: now) / 8)
         if more > question.waiting { (lent, begin) = (more, end) }
-        if lent > 0 { isNews = charge(entry, terms.interval * UInt64(lent), from: begin) }
+        if lent > 0 { _ = charge(entry, terms.interval * UInt64(lent), from: begin) }
         let wait = lent < question.waiting ? (entry.pointee.fullAt + terms.interval) - (now + terms.span) : .zero
         return LimitAnswer(key: question.key, lent: lent, refused: wait)
     }
@@ -147,13 +216,16 @@ package struct LimitPart: ~Copyable, Sendable {
         }
     }
 
-    mutating func dropLeases() { leases = [:] }
-
     package mutating func tidy(at now: Instant) { table.tidy(at: now) }
 }
 
-extension Instant {
-    fileprivate mutating func retreat(_ terms: LimitTerms, _ count: UInt32, _ share: UInt32) {
-        self = self - terms.interval * UInt64(count) * UInt64(share)
+extension LimitTable.Entry {
+    /// From now on what this node has let through counts once: others count it too.
+    fileprivate mutating func tell(_ weight: UInt64, at now: Instant) -> LimitUse {
+        // What has come back since is not worth a word.
+        let used = min(untold, (fullAt - now) / weight)
+        fullAt = fullAt - used * (weight - 1)
+        untold = .zero
+        return LimitUse(key: key, rest: fullAt - now, used: used)
     }
 }

@@ -10,10 +10,32 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         var key: UInt64
         /// When the key has everything again.
         var fullAt: Instant
-        /// Microseconds by which `fullAt` has grown since other nodes were told.
-        var untold: UInt32
+        /// Both of the following, as a million keys have to fit into 64 MB.
+        private var rest: UInt64 = 0
+
+        private static let underWayBits: UInt64 = 20
+        /// Nanoseconds, so that the longest burst fits.
+        private static let unit: UInt64 = 512
+
+        init(key: UInt64, fullAt: Instant) {
+            self.key = key
+            self.fullAt = fullAt
+        }
+
+        /// What this node has let through since it told the others.
+        var untold: Nanoseconds {
+            get { Nanoseconds((rest >> Self.underWayBits) * Self.unit) }
+            set {
+                let units = min((newValue.count + Self.unit / 2) / Self.unit, .max >> Self.underWayBits)
+                rest = units << Self.underWayBits | UInt64(underWay)
+            }
+        }
+
         /// Requests that have not ended.
-        var underWay: UInt32
+        var underWay: UInt32 {
+            get { UInt32(truncatingIfNeeded: rest & (1 << Self.underWayBits - 1)) }
+            set { rest = (rest >> Self.underWayBits) << Self.underWayBits | UInt64(newValue) }
+        }
     }
 
     private static let leastPlaces = 16
@@ -75,7 +97,7 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         if count >= places - 1 { return nil }
         count += 1
         let entry = entries + place(of: key)
-        entry.initialize(to: Entry(key: key, fullAt: now, untold: 0, underWay: 0))
+        entry.initialize(to: Entry(key: key, fullAt: now))
         return entry
     }
 
@@ -139,7 +161,7 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         if wanted < places { resize(to: wanted) }
     }
 
-    func forEach(_ body: (Entry) -> Void) {
-        for place in 0..<places where entries[place].key != 0 { body(entries[place]) }
+    func forEach(_ body: (UnsafeMutablePointer<Entry>) -> Void) {
+        for place in 0..<places where entries[place].key != 0 { body(entries + place) }
     }
 }

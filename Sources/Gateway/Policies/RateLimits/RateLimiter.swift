@@ -60,25 +60,19 @@ package struct LimitAsk: Sendable {
 
 /// The parts of all keys, each under a lock of its own. Plain memory of a `RateLimiter`, so that requests retain nothing.
 package struct LimitCounts: @unchecked Sendable {
-    private struct Common: ~Copyable {
-        /// Of the cluster's counts: see `LimitPart.take`.
-        let share = Atomic<UInt32>(1)
-        /// Nobody has taken the last changes yet.
-        let hasNews = Atomic(false)
-    }
-
     static let partCount = 64
     /// Of each part. A million keys find places in 50 MB.
     private static let mostPlaces = 1 << 15
 
     private let parts: UnsafeMutablePointer<Mutex<LimitPart>>
-    private let common: UnsafeMutablePointer<Common>
+    /// Nobody has taken the last changes yet.
+    private let hasNews: UnsafeMutablePointer<Atomic<Bool>>
     private let multiplier: UInt64
 
     init() {
         multiplier = .random(in: 0 ... .max) | 1
-        common = .allocate(capacity: 1)
-        common.initialize(to: Common())
+        hasNews = .allocate(capacity: 1)
+        hasNews.initialize(to: Atomic(false))
         parts = .allocate(capacity: Self.partCount)
         for index in 0..<Self.partCount {
             let part = LimitPart(seed: .random(in: 0 ... .max), mostPlaces: Self.mostPlaces)
@@ -89,8 +83,8 @@ package struct LimitCounts: @unchecked Sendable {
     func deallocate() {
         parts.deinitialize(count: Self.partCount)
         parts.deallocate()
-        common.deinitialize(count: 1)
-        common.deallocate()
+        hasNews.deinitialize(count: 1)
+        hasNews.deallocate()
     }
 
     @inline(__always)
@@ -98,18 +92,12 @@ package struct LimitCounts: @unchecked Sendable {
         parts + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
     }
 
-    var share: UInt32 {
-        get { common.pointee.share.load(ordering: .relaxed) }
-        nonmutating set { common.pointee.share.store(newValue, ordering: .relaxed) }
-    }
-
     /// - Parameter isNews: the agent has to know that there are changes to take.
     @inline(__always)
     package func take(_ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool) -> LimitDecision {
-        let share = share
         let (decision, isChanged) = part(of: key).pointee.withLock { part in
             var isChanged = false
-            let decision = part.take(key, terms, share: share, at: now, isNews: &isChanged)
+            let decision = part.take(key, terms, at: now, isNews: &isChanged)
             return (decision, isChanged)
         }
         isNews = isChanged && noteNews()
@@ -118,13 +106,12 @@ package struct LimitCounts: @unchecked Sendable {
 
     /// True for the first news since the changes were taken.
     private func noteNews() -> Bool {
-        guard !common.pointee.hasNews.load(ordering: .relaxed) else { return false }
-        return !common.pointee.hasNews.exchange(true, ordering: .relaxed)
+        guard !hasNews.pointee.load(ordering: .relaxed) else { return false }
+        return !hasNews.pointee.exchange(true, ordering: .relaxed)
     }
 
     func giveBack(_ key: UInt64, _ terms: LimitTerms) {
-        let share = share
-        part(of: key).pointee.withLock { $0.giveBack(key, terms, share: share) }
+        part(of: key).pointee.withLock { $0.giveBack(key, terms) }
     }
 
     func enter(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
@@ -147,10 +134,18 @@ package struct LimitCounts: @unchecked Sendable {
         part(of: key).pointee.withLock { body(&$0) }
     }
 
-    func takeChanges(at now: Instant) -> [LimitChange] {
-        common.pointee.hasNews.store(false, ordering: .sequentiallyConsistent)
-        var changes: [LimitChange] = []
-        for index in 0..<Self.partCount { withPart(index) { $0.takeChanges(at: now, into: &changes) } }
-        return changes
+    func takeUses(at now: Instant) -> [LimitUse] {
+        hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
+        var uses: [LimitUse] = []
+        for index in 0..<Self.partCount { withPart(index) { $0.takeUses(at: now, into: &uses) } }
+        return uses
+    }
+
+    /// Of all parts; see there.
+    func change(to mode: LimitMode, at now: Instant) -> (uses: [LimitUse], returned: [LimitQuestion]) {
+        hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
+        var (uses, returned): ([LimitUse], [LimitQuestion]) = ([], [])
+        for index in 0..<Self.partCount { withPart(index) { $0.change(to: mode, at: now, into: &uses, &returned) } }
+        return (uses, returned)
     }
 }

@@ -9,9 +9,15 @@ import Testing
 
         init(places: Int = 1 << 15) { part = LimitPart(seed: 1, mostPlaces: places) }
 
-        func take(_ key: UInt64, _ terms: LimitTerms, at now: Instant, share: UInt32 = 1) -> LimitDecision {
+        func take(_ key: UInt64, _ terms: LimitTerms, at now: Instant) -> LimitDecision {
             var isNews = false
-            return part.take(key, terms, share: share, at: now, isNews: &isNews)
+            return part.take(key, terms, at: now, isNews: &isNews)
+        }
+
+        func change(to mode: LimitMode, at now: Instant) -> [LimitUse] {
+            var (uses, returned): ([LimitUse], [LimitQuestion]) = ([], [])
+            part.change(to: mode, at: now, into: &uses, &returned)
+            return uses
         }
 
         func enter(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool { part.enter(key, limit: limit, at: now) }
@@ -28,14 +34,21 @@ import Testing
         let next = begin + .milliseconds(100)
         #expect(counts.take(1, terms, at: next) == .admitted)
         #expect(counts.take(1, terms, at: next) == .refused(.milliseconds(100)))
-        counts.part.giveBack(1, terms, share: 1)
+        counts.part.giveBack(1, terms)
         #expect(counts.take(1, terms, at: next) == .admitted)
         // Without an owner of the counts each of three nodes has a third.
         let later = begin + .seconds(10)
+        _ = counts.change(to: .part(of: 3), at: later)
         let admitted = (0..<3000).count {
-            counts.take(1, terms, at: later + .milliseconds(UInt64($0) * 10), share: 3) == .admitted
+            counts.take(1, terms, at: later + .milliseconds(UInt64($0) * 10)) == .admitted
         }
         #expect(100...102 ~= admitted, "\(admitted)")
+        // What it let through counts once, as soon as somebody owns the counts.
+        let end = later + .seconds(40)
+        #expect(counts.take(1, terms, at: end) == .admitted)
+        let use = LimitUse(key: 1, rest: .milliseconds(100), used: .milliseconds(100))
+        #expect(counts.change(to: .all, at: end).map(\.key) == [use.key])
+        #expect((0..<3).count { _ in counts.take(1, terms, at: end) == .admitted } == 2)
     }
 
     /// Against plain buckets in a dictionary, with more keys than stay.

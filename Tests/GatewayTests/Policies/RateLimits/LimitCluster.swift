@@ -1,0 +1,217 @@
+import Gateway
+import Posix
+import Raft
+
+/// Three nodes that share the count of one key, in simulated time: requests come to all of them, notes take a while, owners of the
+/// counts die and change, and each node sees that at a moment of its own.
+struct LimitCluster {
+    private struct Node {
+        var limiter = RateLimiter()
+        var agent: LimitAgent
+        var isAlive = true
+        /// Requests a second.
+        var offered = 0.0
+        var due = 0.0
+        /// Something came for its agent.
+        var isAwake = true
+
+        init() { agent = LimitAgent(limiter) }
+    }
+
+    private struct Letter {
+        var at: Instant
+        var note: LimitNote
+        var from: Int
+        var to: Int
+    }
+
+    private struct Sight {
+        var at: Instant
+        var node: Int
+        var role: LimitAgent.Sight.Role
+        /// A dead one can be among them for a while.
+        var seen: [Int]
+    }
+
+    private static let key: UInt64 = 77
+    private static let step = Nanoseconds.microseconds(200)
+
+    private let rate: RateLimit.Rate
+    private let terms: LimitTerms
+    private var random: RandomSource
+    private var now = Instant(nanoseconds: 1 << 40)
+    private var nodes = (0..<3).map { _ in Node() }
+    private var letters: [Letter] = []
+    private var sights: [Sight] = []
+    private var owner = 0
+    private var opened: UInt64 = 1
+    private(set) var waiting = 0
+
+    /// When requests were admitted, in order.
+    private var admitted: [Instant] = []
+    /// What one bucket would have admitted of them, and when it is full again.
+    private(set) var ideal = 0
+    private var idealFullAt = Instant.zero
+    /// How far the last requests are ahead of the limit, and the most by which that was more than a burst.
+    private var level = 0.0
+    private(set) var excess = 0.0
+
+    init(seed: UInt64, _ rate: RateLimit.Rate) {
+        self.rate = rate
+        terms = LimitTerms(rate)
+        random = RandomSource(seed: seed)
+        for node in 0..<3 { see(node, as: node == 0 ? .owner : .borrower(of: NodeID(1)), [0, 1, 2]) }
+        changeLoad()
+    }
+
+    /// What notes on their way can add.
+    var tolerance: Double { 1 + Double(rate.requests) / rate.span.seconds * 0.002 }
+    var admittedCount: Int { admitted.count }
+    var deadNode: Int? { nodes.firstIndex { !$0.isAlive } }
+    private var living: [Int] { nodes.indices.filter { nodes[$0].isAlive } }
+
+    private mutating func between(_ from: Double, _ to: Double) -> Nanoseconds {
+        .microseconds(UInt64(1000 * (from + (to - from) * Double(random.below(1 << 20)) / Double(1 << 20))))
+    }
+
+    // What happens.
+
+    /// From a third of the limit to four times as much, of which one node can get nearly everything.
+    mutating func changeLoad() {
+        let total = Double(rate.requests) / rate.span.seconds * (0.3 + Double(random.below(37)) / 10)
+        let parts = nodes.map { _ in Double(random.below(100)) * Double(random.below(100)) + 1 }
+        for node in 0..<3 { nodes[node].offered = parts[node] / parts.reduce(0, +) * total }
+    }
+
+    /// - Parameter isMachine: its connections stay open for a while.
+    mutating func killOwner(isMachine: Bool) {
+        let dead = owner
+        nodes[dead].isAlive = false
+        letters.removeAll { $0.to == dead }
+        // What it let through lately may come again.
+        level = max(level - Double(admitted.reversed().prefix { now - $0 <= .milliseconds(100) }.count), 0)
+        let others = living
+        owner = others[Int(random.below(2))]
+        let noticed = isMachine ? between(20, 80) : between(0.3, 3)
+        for node in others { plan(noticed + between(0, 3), node, .alone, isMachine ? [0, 1, 2] : others) }
+        let elected = noticed + between(4, 30)
+        lead(others, seen: isMachine ? [0, 1, 2] : others, from: elected)
+        if isMachine { lead(others, seen: others, from: elected + .milliseconds(100)) }
+    }
+
+    /// As in an upgrade, a drain or when the operator wants it.
+    mutating func moveOwner() {
+        let (former, everybody) = (owner, living)
+        owner = everybody.filter { $0 != former }[Int(random.below(UInt32(everybody.count - 1)))]
+        for node in everybody where node == former || random.below(3) > 0 {
+            plan(between(0.2, 3), node, .alone, everybody)
+        }
+        lead(everybody, seen: everybody, from: between(3, 6))
+    }
+
+    /// It knows nothing, and gets requests once it is connected.
+    mutating func restart(_ node: Int) {
+        nodes[node] = Node()
+        nodes[node].isAlive = true
+        opened += 1
+        let leader = NodeID(UInt64(owner + 1))
+        for other in 0..<3 { see(other, as: other == owner ? .owner : .borrower(of: leader), [0, 1, 2]) }
+        changeLoad()
+    }
+
+    private mutating func lead(_ all: [Int], seen: [Int], from moment: Nanoseconds) {
+        for node in all {
+            if node == owner {
+                plan(moment, node, .owner, seen)
+            } else {
+                plan(moment + between(0.2, 4), node, .borrower(of: NodeID(UInt64(owner + 1))), seen)
+            }
+        }
+    }
+
+    private mutating func plan(_ pause: Nanoseconds, _ node: Int, _ role: LimitAgent.Sight.Role, _ seen: [Int]) {
+        // One after the other.
+        let last = sights.last { $0.node == node }?.at ?? now
+        sights.append(Sight(at: max(last, now + pause), node: node, role: role, seen: seen))
+    }
+
+    private mutating func see(_ node: Int, as role: LimitAgent.Sight.Role, _ seen: [Int]) {
+        let others = seen.filter { $0 != node }.map { NodeID(UInt64($0 + 1)) }
+        nodes[node].agent.follow(
+            LimitAgent.Sight(role: role, voters: 3, connected: others, openedConnections: opened), at: now)
+        nodes[node].isAwake = true
+    }
+
+    /// Nobody asks any more, and whoever waits is told.
+    mutating func settle() {
+        for node in 0..<3 { nodes[node].offered = 0 }
+        run(.milliseconds(200))
+    }
+
+    // Time.
+
+    mutating func run(_ span: Nanoseconds) {
+        let end = now + span
+        while now < end {
+            now = now + Self.step
+            for sight in sights where sight.at <= now && nodes[sight.node].isAlive {
+                see(sight.node, as: sight.role, sight.seen)
+            }
+            sights.removeAll { $0.at <= now }
+            for letter in letters where letter.at <= now {
+                nodes[letter.to].agent.received(letter.note, from: NodeID(UInt64(letter.from + 1)), at: now)
+                nodes[letter.to].isAwake = true
+            }
+            letters.removeAll { $0.at <= now }
+            for node in living { turn(node) }
+        }
+    }
+
+    private mutating func turn(_ node: Int) {
+        nodes[node].due += nodes[node].offered * Self.step.seconds
+        while nodes[node].due >= 1 {
+            nodes[node].due -= 1
+            ask(node)
+        }
+        guard nodes[node].isAwake || nodes[node].agent.nextDeadline <= now else { return }
+        nodes[node].isAwake = false
+        for output in nodes[node].agent.turn(at: now) {
+            switch output {
+            case .send(let note, let other):
+                let to = Int(other.number) - 1
+                guard nodes[to].isAlive else { continue }
+                // They stay in order.
+                let last = letters.last { $0.from == node && $0.to == to }?.at ?? now
+                letters.append(Letter(at: max(last, now + between(0.1, 1.2)), note: note, from: node, to: to))
+            case .decided(let request, let decision):
+                waiting -= 1
+                if request.worker == node, decision == .admitted { admit() }
+            }
+        }
+    }
+
+    private mutating func ask(_ node: Int) {
+        let begin = max(idealFullAt, now)
+        if begin + terms.interval <= now + terms.interval * UInt64(rate.burst) {
+            (ideal, idealFullAt) = (ideal + 1, begin + terms.interval)
+        }
+        var isNews = false
+        switch nodes[node].limiter.counts.take(Self.key, terms, at: now, isNews: &isNews) {
+        case .admitted: admit()
+        case .refused: break
+        case .unknown:
+            let waiter = PausedRequest(worker: node, request: RequestSlot(0), number: 1)
+            nodes[node].agent.ask(LimitAsk(key: Self.key, terms: terms, waiter: waiter), at: now)
+            waiting += 1
+            nodes[node].isAwake = true
+        }
+        if isNews { nodes[node].agent.noteChange(at: now) }
+    }
+
+    private mutating func admit() {
+        let passed = Double((now - (admitted.last ?? now)).count) / Double(terms.interval.count)
+        level = max(level - passed, 0) + 1
+        excess = max(excess, level - Double(rate.burst))
+        admitted.append(now)
+    }
+}

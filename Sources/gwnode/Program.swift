@@ -1,6 +1,7 @@
 import Gateway
 import Glibc
 import Posix
+import VirtualIP
 
 /// All that the binary does.
 package enum Program {
@@ -14,7 +15,7 @@ package enum Program {
             return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
         }
         // Nor this one: a process that is upgraded starts the next one by it.
-        if arguments.count == 2, arguments[0] == Successor.command {
+        if arguments.count == 2, arguments[0] == NewProcess.command {
             return Run.takeOver(configPath: arguments[1]).rawValue
         }
         return run(arguments).rawValue

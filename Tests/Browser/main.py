@@ -30,6 +30,11 @@ class Watching:
         self.browser = browser
         self.nodes = nodes
 
+    def shows_all(self) -> bool:
+        # On a busy machine another node may lead by now.
+        self.leader = self.nodes.get(self.nodes.admins[self.here], "/v1/leader")["leader"]
+        return self.browser.run(LEADERS) == [f"gw{self.leader}"] and len(self.browser.run(ROLES)) == 3
+
     def opens_and_shows_three_nodes(self):
         self.leader = self.nodes.get(self.nodes.admins[0], "/v1/leader")["leader"]
         # The page is one of a follower: the leader is killed while it is looked at.
@@ -38,9 +43,7 @@ class Watching:
         self.browser.wait(
             lambda: self.browser.run("return document.activeElement.id") == "token-value", "no token is asked for")
         self.browser.type(self.nodes.token_file.read_text() + "\ue007")
-        self.browser.wait(
-            lambda: self.browser.run(LEADERS) == [f"gw{self.leader}"] and len(self.browser.run(ROLES)) == 3,
-            "three nodes and one leader are not shown")
+        self.browser.wait(self.shows_all, "three nodes and one leader are not shown")
         self.browser.wait(
             lambda: self.browser.run("return document.querySelectorAll('#events .election').length") > 0,
             "no election is in the timeline")

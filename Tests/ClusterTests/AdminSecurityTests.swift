@@ -57,7 +57,7 @@ extension ClusterTests {
                 ["keys", "put", "color", "green"] + access(cluster, "rogue", authority: "secrets"))
             #expect(rogue == 3 && why.contains("it refuses this node's certificate: unknown CA"), "\(why)")
             let (doubting, whyNot) = try cluster.run(["status"] + access(cluster, "rogue", authority: "rogue"))
-            #expect(doubting == 3 && whyNot.contains("its certificate is refused"), "\(whyNot)")
+            #expect(doubting == 3 && whyNot.contains("its certificate is from an unknown CA"), "\(whyNot)")
             let (plain, advice) = try cluster.run(["keys", "put", "color", "green"])
             #expect(plain == 1 && advice.contains("this admin API needs TLS"), "\(advice)")
             let logged = eventually {

@@ -93,8 +93,8 @@ extension ClusterTests {
             // Of the two that are left, the one that is not drained leads.
             cluster.kill(next)
             let third = try #require([1, 2, 3].first { $0 != drained && $0 != next })
-            let heir = eventually { cluster.status(of: third)?.leader.flatMap { $0 == next ? nil : $0 } }
-            #expect(heir == third, "\(cluster.logs())")
+            let nextLeader = eventually { cluster.status(of: third)?.leader.flatMap { $0 == next ? nil : $0 } }
+            #expect(nextLeader == third, "\(cluster.logs())")
             try cluster.start(next)
             try cluster.waitUntilLevel()
             #expect(try cluster.runUntilTaken(["node", "undrain", "gw\(drained)"]).status == 0)
@@ -109,11 +109,11 @@ extension ClusterTests {
             try #require(load.waitForSuccesses(20))
             for round in 1...transfers {
                 let leader = try cluster.leader()
-                let heir = leader % 3 + 1
-                let (status, output) = try cluster.runUntilTaken(["leader", "transfer", "--to", "gw\(heir)"])
+                let nextLeader = leader % 3 + 1
+                let (status, output) = try cluster.runUntilTaken(["leader", "transfer", "--to", "gw\(nextLeader)"])
                 try #require(status == 0, "round \(round): \(output)\n\(cluster.logs())")
                 try #require(load.waitForSuccesses(20))
-                #expect(eventually { cluster.status()?.leader == heir ? true : nil } == true)
+                #expect(eventually { cluster.status()?.leader == nextLeader ? true : nil } == true)
             }
             let outcome = load.stop()
             print("leadership moved \(transfers) times: longest outage \(outcome.longestGap.milliseconds) ms")

@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// What the gateway serves: the replicated part of the configuration, equal on every node.
 ///
@@ -43,7 +44,7 @@ package struct GatewayConfiguration: Hashable, Sendable {
 
     /// Upper limits on what one file may ask for.
     package enum Limit {
-        package static let virtualAddresses = 16
+        package static let virtualAddresses = VirtualIPClaim.addressLimit
         package static let listeners = 16
         package static let routes = 10_000
         package static let policies = 100

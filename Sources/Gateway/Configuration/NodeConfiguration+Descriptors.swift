@@ -1,6 +1,6 @@
 extension NodeLimits {
-    /// Descriptors that clients never get: for the admin API, Raft, files, listeners and threads.
-    package static let reservedDescriptors = 512
+    /// Descriptors that clients never get: for the admin API, Raft, questions of other nodes, files, listeners and threads.
+    package static let reservedDescriptors = 1024
     private static let descriptorsOfAWorker = 16
 
     /// What a process can bear that may open `descriptors`. Each client's request takes a connection to a backend, too, so

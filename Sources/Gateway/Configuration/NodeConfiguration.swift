@@ -1,6 +1,7 @@
 import Posix
 import Raft
 import TLS
+import VirtualIP
 
 /// What is true for one node only: who it is, where it listens, where its data lies. Read once at start.
 package struct NodeConfiguration: Hashable, Sendable {
@@ -156,18 +157,6 @@ package enum VirtualAddressProvider: Hashable, Sendable {
     case exec(AddressHook)
     /// This node never serves the virtual addresses.
     case none
-}
-
-/// The command of the provider `exec`.
-package struct AddressHook: Hashable, Sendable {
-    /// Resolved against the directory of the node file, if it was relative there.
-    package var command: String
-    package var limits: HookSequence.Limits
-
-    package init(command: String, limits: HookSequence.Limits) {
-        self.command = command
-        self.limits = limits
-    }
 }
 
 /// The timing of failure detection, by the kind of network. The raw value is the name in files.

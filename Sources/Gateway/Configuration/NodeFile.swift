@@ -1,6 +1,7 @@
 import Posix
 import Raft
 import TLS
+import VirtualIP
 
 /// The node file: its keys, their ranges, their defaults and what they mean.
 extension NodeConfiguration {

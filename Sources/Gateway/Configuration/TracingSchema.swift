@@ -1,3 +1,5 @@
+import Posix
+
 extension Schema where Value == TracingPolicy {
     /// The `tracing` object of a gateway file.
     static let tracing = object(

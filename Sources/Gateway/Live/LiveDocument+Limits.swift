@@ -49,7 +49,7 @@ extension StatusSources {
 }
 
 extension BusyKey: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         limit = try reader.readText("limit", limit: BusyTable.Limit.textBytes)
         // What is no UTF-8 grows when it is shown.
         subject = try reader.readText("limited key", limit: 3 * BusyTable.Limit.textBytes)
@@ -57,7 +57,7 @@ extension BusyKey: BinaryCodable {
         refused = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(limit)
         writer.write(subject)
         writer.write(requests)

@@ -7,7 +7,7 @@ extension LiveSample: BinaryCodable {
         static let upstreams = 24
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(span.count)
         for count in [requests, errors, bytesReceived, bytesSent] { writer.write(count) }
         writer.write(UInt32(clamping: activeRequests))
@@ -25,7 +25,7 @@ extension LiveSample: BinaryCodable {
         }
     }
 
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
         guard span > .zero else { throw .invalid(what: "span of a sample", offset: offset) }

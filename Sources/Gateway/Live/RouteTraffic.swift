@@ -89,28 +89,28 @@ extension RouteMeasures {
 }
 
 extension RouteTraffic: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
         guard span > .zero else { throw .invalid(what: "span of routes", offset: offset) }
         routes = try reader.readList("busy routes", limit: Limit.routes)
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(span.count)
         writer.write(list: routes)
     }
 }
 
 extension RouteTraffic.Route: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         label = try reader.readText("route", limit: RouteTraffic.Limit.labelBytes)
         requests = try reader.read()
         errors = try reader.read()
         duration = Nanoseconds(try reader.read())
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(label)
         writer.write(requests)
         writer.write(errors)

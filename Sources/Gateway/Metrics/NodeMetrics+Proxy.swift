@@ -42,6 +42,13 @@ extension NodeMetrics {
         page.counter(
             "gwnode_cache_revalidated_total", "Cache misses where the backend confirmed the old response.",
             proxy.cacheRefreshes)
+        page.family(
+            "gwnode_cache_node_requests_total", .counter,
+            "Responses that this node wanted from the cache of another one: those that it got (done), and others (failed).",
+            [
+                .init(Double(proxy.nodeFetchesDone), ("result", "done")),
+                .init(Double(proxy.nodeFetchesFailed), ("result", "failed")),
+            ])
         page.gauge("gwnode_cache_responses", "Responses in the cache.", proxy.cachedAnswers)
         page.gauge("gwnode_cache_bytes", "Memory of the cache.", proxy.cachedBytes)
     }

@@ -45,7 +45,7 @@ package struct NameReport: Hashable, Sendable {
 }
 
 extension NameReport: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         name = try reader.readText("name", limit: Command.Limit.addressBytes)
         answeredAt = try reader.readOptional("time of an answer")
         let text = try reader.readText("problem of a name", limit: Limit.problemBytes)
@@ -53,7 +53,7 @@ extension NameReport: BinaryCodable {
         hasAddresses = try reader.readFlag("addresses")
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(name)
         writer.write(optional: answeredAt)
         writer.write(problem ?? "")

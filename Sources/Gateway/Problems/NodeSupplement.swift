@@ -1,4 +1,6 @@
 import Posix
+import TLS
+import VirtualIP
 
 /// What a node tells the others beside its report, whose format released programs compare for equality.
 ///
@@ -23,13 +25,15 @@ package struct NodeSupplement: Hashable, Sendable {
     package var encryptionKey: UInt64 = 0
     /// What its workers show an authority, as `ACMEChallenge.mark`; 0 for nothing.
     package var challenge: UInt64 = 0
+    /// Whoever knows it may ask the node for what its cache has; nil where it takes no such questions.
+    package var cacheSecret: SharedSecret?
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
         self.pid = pid
         self.newestLevel = newestLevel
     }
 
-    /// In the place of the version of a `HandoverNote`, whose versions are all below it.
+    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
     private static let mark: UInt8 = 0xF0
     /// Of one fact.
     private static let factBytes = 64 << 10
@@ -44,6 +48,7 @@ package struct NodeSupplement: Hashable, Sendable {
         case busyKeys = 7
         case encryptionKey = 30
         case challenge = 31
+        case cacheSecret = 32
     }
 
     package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }
@@ -69,6 +74,7 @@ package struct NodeSupplement: Hashable, Sendable {
         if !busyKeys.isEmpty { write(.busyKeys) { $0.write(list: busyKeys) } }
         if encryptionKey != 0 { write(.encryptionKey) { $0.write(encryptionKey) } }
         if challenge != 0 { write(.challenge) { $0.write(challenge) } }
+        if let cacheSecret { write(.cacheSecret) { $0.write(bytes: cacheSecret.bytes) } }
         return writer.bytes
     }
 
@@ -94,6 +100,8 @@ package struct NodeSupplement: Hashable, Sendable {
             case .busyKeys: busyKeys = try fact.readList("busy keys", limit: BusyTable.Limit.keys)
             case .encryptionKey: encryptionKey = try fact.read()
             case .challenge: challenge = try fact.read()
+            case .cacheSecret:
+                cacheSecret = SharedSecret(bytes: try fact.readBytes("secret", limit: SharedSecret.byteCount))
             case nil: break
             }
         }

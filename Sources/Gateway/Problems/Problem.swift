@@ -42,7 +42,7 @@ package struct Problem: Hashable, Sendable {
 }
 
 extension Problem: BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
         subject = try reader.readText("subject", limit: Limit.subjectBytes)
         let offset = reader.offset
         guard let severity = Severity(rawValue: try reader.read()) else {
@@ -56,7 +56,7 @@ extension Problem: BinaryCodable {
         since = try reader.read()
     }
 
-    func write(to writer: inout BinaryWriter) {
+    package func write(to writer: inout BinaryWriter) {
         writer.write(subject.cutOff(atBytes: Limit.subjectBytes))
         writer.write(severity.rawValue)
         writer.write(what.cutOff(atBytes: Limit.textBytes))

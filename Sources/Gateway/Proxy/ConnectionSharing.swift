@@ -1,6 +1,7 @@
 import CLinux
 import Posix
 import Synchronization
+import VirtualIP
 
 /// What the workers tell other nodes of clients' connections. Shared by them and whoever knows the other nodes.
 package final class ConnectionSharing: Sendable {

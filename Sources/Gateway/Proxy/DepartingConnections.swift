@@ -1,5 +1,6 @@
 import Posix
 import Synchronization
+import VirtualIP
 
 /// Open connections of clients that are to go on at another node, gathered from all workers while their addresses are
 /// on their way there. Shared by the workers and whoever moves the addresses.
@@ -58,18 +59,4 @@ package final class DepartingConnections: Sendable {
     }
 
     func answered() { awaited.subtract(1, ordering: .acquiringAndReleasing) }
-}
-
-/// A connection that goes on in this process.
-package struct ArrivingConnection: Sendable {
-    package var socket: DetachedSocket
-    package var local: SocketAddress
-    package var peer: SocketAddress
-    package var flow: ConnectionRecord.Flow { .init(local: local, peer: peer) }
-
-    package init(_ socket: DetachedSocket, local: SocketAddress, peer: SocketAddress) {
-        self.socket = socket
-        self.local = local
-        self.peer = peer
-    }
 }

@@ -1,5 +1,6 @@
 import Glibc
 import Posix
+import VirtualIP
 
 /// Virtual addresses in 127.0.0.0/8, which every Linux machine has: holding one means to listen on it. Needs no
 /// privilege, so it serves demos and tests on one machine.

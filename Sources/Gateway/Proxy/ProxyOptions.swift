@@ -1,4 +1,6 @@
 import Posix
+import TLS
+import VirtualIP
 
 /// How the data path serves; fixed at start.
 package struct ProxyOptions: Sendable {
@@ -22,13 +24,15 @@ package struct ProxyOptions: Sendable {
     package var limiter: RateLimiter
     /// What routes keep for others.
     package var cache: AnswerStore
+    /// How other nodes are let in that want what the cache has; nil: nobody asks.
+    package var desk: TLSServer?
 
     package init(
         workers: Int = 1, threadName: String = "worker", pinsWorkers: Bool = false, limits: ProxyLimits = .standard,
         pauses: ProxyPauses = ProxyPauses(), memory: MemoryLimits = MemoryLimits(),
         engine: EngineChoice = .auto, accessLog: AccessLogOptions? = nil,
         custody: Custody? = nil, sharing: ConnectionSharing? = nil, limiter: RateLimiter = RateLimiter(),
-        cache: AnswerStore = AnswerStore()
+        cache: AnswerStore = AnswerStore(), desk: TLSServer? = nil
     ) {
         precondition(1...256 ~= workers, "1 to 256 workers")
         self.workers = workers
@@ -43,6 +47,22 @@ package struct ProxyOptions: Sendable {
         self.sharing = sharing
         self.limiter = limiter
         self.cache = cache
+        self.desk = desk
+    }
+
+    /// Of those that serve clients.
+    var ofWorker: ProxyOptions {
+        var options = self
+        options.desk = nil
+        return options
+    }
+
+    /// Of the one that serves other nodes: it keeps nothing of them when it ends.
+    var ofDesk: ProxyOptions {
+        var options = self
+        (options.accessLog, options.custody, options.sharing) = (nil, nil, nil)
+        options.limits = .desk
+        return options
     }
 }
 
@@ -73,6 +93,10 @@ package struct ProxyLimits: Sendable {
         self.backlog = backlog
     }
 
+    /// Nodes have few connections, each with one question at a time. Strangers may have as many until they are found out, and
+    /// take none from clients.
+    static let desk = ProxyLimits(clients: 256, streams: 1, upstreamConnections: 256, idlePerBackend: 64)
+
     package static let standard = ProxyLimits(clients: 65_536, upstreamConnections: 32_768, idlePerBackend: 1024)
 }
 
@@ -87,14 +111,18 @@ package struct ProxyPauses: Sendable {
     /// For which a connection to a backend is not used again after a response to HEAD, 204 or 304. A body that the backend
     /// sends nevertheless can be held back by a delayed acknowledgement, 40 ms.
     package var rest: Nanoseconds
+    /// In which another node has to show that it brings an answer, before this one asks the backend.
+    package var owner: Nanoseconds
 
     package init(
         linger: Nanoseconds = .seconds(2), ejection: Nanoseconds = .seconds(5),
-        accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60)
+        accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60),
+        owner: Nanoseconds = .milliseconds(20)
     ) {
         self.linger = linger
         self.ejection = ejection
         self.accept = accept
         self.rest = rest
+        self.owner = owner
     }
 }

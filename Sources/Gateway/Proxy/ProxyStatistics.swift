@@ -56,6 +56,9 @@ package struct ProxyStatistics: Hashable, Sendable {
     package var cachePasses: UInt64 = 0
     /// Of the misses: a stale answer turned out to be good.
     package var cacheRefreshes: UInt64 = 0
+    /// Answers that other nodes were asked for, and those that they could not bring.
+    package var nodeFetchesDone: UInt64 = 0
+    package var nodeFetchesFailed: UInt64 = 0
     package var cachedAnswers: Int = 0
     package var cachedBytes: Int = 0
     package var moved = MovedConnections()
@@ -100,6 +103,8 @@ struct WorkerCounters: ~Copyable {
     let cacheMisses = Atomic<UInt64>(0)
     let cachePasses = Atomic<UInt64>(0)
     let cacheRefreshes = Atomic<UInt64>(0)
+    let nodeFetchesDone = Atomic<UInt64>(0)
+    let nodeFetchesFailed = Atomic<UInt64>(0)
 
     func add(to total: inout ProxyStatistics) {
         total.requests += requests.load(ordering: .relaxed)
@@ -140,6 +145,8 @@ struct WorkerCounters: ~Copyable {
         total.cacheMisses += cacheMisses.load(ordering: .relaxed)
         total.cachePasses += cachePasses.load(ordering: .relaxed)
         total.cacheRefreshes += cacheRefreshes.load(ordering: .relaxed)
+        total.nodeFetchesDone += nodeFetchesDone.load(ordering: .relaxed)
+        total.nodeFetchesFailed += nodeFetchesFailed.load(ordering: .relaxed)
         total.activeRequests += activeRequests.load(ordering: .relaxed)
         total.clientConnections += clientConnections.load(ordering: .relaxed)
         total.upstreamConnections += upstreamConnections.load(ordering: .relaxed)

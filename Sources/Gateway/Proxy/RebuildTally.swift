@@ -1,4 +1,5 @@
 import Synchronization
+import VirtualIP
 
 /// Connections of clients whose machine died, and what is known of those of other machines, since the node's start.
 package struct RebuiltConnections: Codable, Hashable, Sendable {

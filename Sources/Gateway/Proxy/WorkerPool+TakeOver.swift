@@ -38,6 +38,7 @@ extension WorkerPool {
             state.isHandedOver = true
             for index in state.listeners.indices { state.listeners[index] = [] }
             for worker in workers { post(.handOver(departing, until: deadline), to: worker) }
+            desk?.post(.drain(until: deadline))
         }
     }
 

@@ -2,6 +2,7 @@ import CLinux
 import Glibc
 import Posix
 import Synchronization
+import VirtualIP
 
 /// The data path of a node: a fixed number of worker threads, each with its own sockets, connections and pools.
 ///
@@ -23,6 +24,8 @@ package final class WorkerPool: Sendable {
     }
 
     let workers: [WorkerHandle]
+    /// Serves other nodes; nil where there are none.
+    let desk: WorkerHandle?
     /// The one that the workers use; not `auto`.
     package let engine: EngineChoice
     private let backlog: Int32
@@ -35,7 +38,7 @@ package final class WorkerPool: Sendable {
     package let cache: AnswerStore
     private let sharing: ConnectionSharing?
     private let passwords: PasswordChecker
-    private let tokenKeys: KeyFetcher
+    package let tokenKeys: KeyFetcher
     let state = Mutex(State())
 
     /// Starts the threads.
@@ -44,6 +47,8 @@ package final class WorkerPool: Sendable {
         precondition(table.workers >= options.workers, "every worker has a place to count at")
         for index in 0..<options.workers { handles.append(try WorkerHandle(index: index)) }
         workers = handles
+        desk = options.desk == nil ? nil : try WorkerHandle(index: options.workers)
+        let everyone = desk.map { handles + [$0] } ?? handles
         backlog = options.limits.backlog
         sharing = options.sharing
         limiter = options.limiter
@@ -63,16 +68,18 @@ package final class WorkerPool: Sendable {
         }
         try passwords.start(tell)
         try tokenKeys.start(tell)
-        wantKeys(of: table)
-        for (index, handle) in handles.enumerated() {
+        tokenKeys.serve(table.issuers.values)
+        for (index, handle) in everyone.enumerated() {
             handle.oldestGeneration.store(table.generation, ordering: .relaxed)
             let processor = options.pinsWorkers ? Int32(index % processors) : nil
+            let isDesk = index == options.workers
             let start = WorkerStart(
-                handle: handle, peers: handles, options: options, table: table, admission: admission,
-                accessLog: accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
+                handle: handle, peers: everyone, options: isDesk ? options.ofDesk : options.ofWorker, table: table,
+                admission: isDesk ? ClientAdmission(limit: ProxyLimits.desk.clients, seed: 0) : admission,
+                accessLog: isDesk ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
             let answer = try WorkerAnswer()
-            let engine = engine
-            let thread = try Thread(name: "\(options.threadName)-\(index)") {
+            let engine = isDesk ? .epoll : engine
+            let thread = try Thread(name: isDesk ? "cache" : "\(options.threadName)-\(index)") {
                 if let processor { _ = clinux_pin_thread(processor) }
                 switch engine {
                 case .ioUring: start.run(RingEngine.self, answer)
@@ -93,19 +100,24 @@ package final class WorkerPool: Sendable {
     /// Routes new requests by `table`; requests under way keep theirs.
     package func publish(_ table: RoutingTable) {
         precondition(table.workers >= workers.count, "every worker has a place to count at")
-        wantKeys(of: table)
+        tokenKeys.serve(table.issuers.values)
         post(.publish(table))
-    }
-
-    /// So that the first request with a token need not wait for them.
-    private func wantKeys(of table: RoutingTable) {
-        let now = Instant.now()
-        for issuer in table.issuers.values where issuer.isDue(at: now) { tokenKeys.want(issuer, for: nil) }
+        desk?.post(.publish(table))
     }
 
     /// The generation of the oldest routing table that a request or a worker still uses, for `RoutingTable.init`.
     package var oldestAdoptedGeneration: UInt64 {
-        workers.reduce(UInt64.max) { min($0, $1.oldestGeneration.load(ordering: .acquiring)) }
+        (workers + [desk].compactMap(\.self)).reduce(UInt64.max) {
+            min($0, $1.oldestGeneration.load(ordering: .acquiring))
+        }
+    }
+
+    /// Has somebody served who claims to be another node, and wants what the cache has.
+    /// - Parameters:
+    ///   - descriptor: of the connection, which is the pool's from now on.
+    ///   - listener: the word of its `VisitorGreeting`.
+    package func serveNode(on descriptor: Int32, listener: UInt64) {
+        if desk?.mailbox.post(.takeVisitor(descriptor, listener: listener)) != true { close(descriptor) }
     }
 
     /// Listens on `address` with one socket a worker; the kernel spreads connections over them.
@@ -199,7 +211,7 @@ package final class WorkerPool: Sendable {
 
     /// Drops all connections to `addresses`, which left this machine while it could not let go of them in order, as another
     /// one has gone on with them. Their clients notice nothing.
-    package func forsake(_ addresses: Set<IPAddress>) { post(.forsake(addresses)) }
+    package func abandon(_ addresses: Set<IPAddress>) { post(.abandon(addresses)) }
 
     /// Ends the workers: no connection is accepted any more, idle ones close, requests under way may finish until
     /// `deadline`. Returns when all threads have ended.
@@ -208,6 +220,7 @@ package final class WorkerPool: Sendable {
             guard !state.isStopping else { return [] }
             state.isStopping = true
             for worker in workers { post(.drain(until: deadline), to: worker) }
+            desk?.post(.drain(until: deadline))
             return state.threads
         }
         for thread in threads { thread.join() }

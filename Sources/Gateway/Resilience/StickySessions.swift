@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// Keeps a client at its backend by a cookie that names the backend opaquely.
 ///

@@ -23,6 +23,25 @@ struct ClientTerms {
         trustedProxies = copied(policy.trustedProxies)
     }
 
+    private init(trustingAllIn terms: ClientTerms) {
+        head = terms.head
+        responseHead = terms.responseHead
+        bodyBytes = terms.bodyBytes
+        connectionsPerAddress = .max
+        timeouts = terms.timeouts
+        mayHalfClose = terms.mayHalfClose
+        forwardedField = .xForwardedFor
+        trustedProxies = Self.all
+    }
+
+    // They live as long as the process.
+    private nonisolated(unsafe) static let all = copied([
+        IPNetwork(IPAddress(v4: 0), prefixLength: 0)!, IPNetwork(IPAddress(high: 0, low: 0), prefixLength: 0)!,
+    ])
+
+    /// The same for other nodes, which are believed on whose behalf they ask.
+    var forNodes: ClientTerms { ClientTerms(trustingAllIn: self) }
+
     func deallocate() { trustedProxies.deallocate() }
 
     /// The field in which `peer` is believed, nil when it is no trusted proxy.

@@ -68,16 +68,17 @@ final class RouteRuntime: @unchecked Sendable {
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
 
+    /// - Parameter workers: that serve clients. The one that serves other nodes counts behind them, for nobody.
     init(workers: Int) {
         self.workers = workers
-        let count = workers * RouteCells.count
+        let count = (workers + 1) * RouteCells.count
         let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
         cells = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
         for index in 0..<count { (cells + index).initialize(to: Atomic(0)) }
     }
 
     deinit {
-        cells.deinitialize(count: workers * RouteCells.count)
+        cells.deinitialize(count: (workers + 1) * RouteCells.count)
         UnsafeMutableRawPointer(cells).deallocate()
     }
 

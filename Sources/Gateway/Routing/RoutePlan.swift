@@ -38,9 +38,9 @@ struct RoutePlan {
         static let bodies: Features = [.compression, .cache]
     }
 
-    let features: Features
+    private(set) var features: Features
     /// Where its requests go, within the targets of the table; -1 where the gateway answers. Of a split, the first.
-    let target: Int32
+    private(set) var target: Int32
     /// The longest body of a request.
     let bodyBytes: UInt64
     /// The base for `RouteCells`.
@@ -48,17 +48,17 @@ struct RoutePlan {
     /// Of the route's path.
     let segments: Int
 
-    let addresses: UnsafePointer<AddressRules>?
-    let cors: UnsafePointer<CORSRules>?
-    let answer: UnsafePointer<RouteAnswer>?
+    private(set) var addresses: UnsafePointer<AddressRules>?
+    private(set) var cors: UnsafePointer<CORSRules>?
+    private(set) var answer: UnsafePointer<RouteAnswer>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
     let requestHeaders: UnsafePointer<HeaderRules>?
-    let responseHeaders: UnsafePointer<HeaderRules>?
-    let securityFields: UnsafePointer<SecurityFields>?
-    let errorPages: UnsafePointer<ErrorPages>?
-    let mirror: UnsafePointer<MirrorRules>?
-    let limits: UnsafePointer<LimitRules>?
+    private(set) var responseHeaders: UnsafePointer<HeaderRules>?
+    private(set) var securityFields: UnsafePointer<SecurityFields>?
+    private(set) var errorPages: UnsafePointer<ErrorPages>?
+    private(set) var mirror: UnsafePointer<MirrorRules>?
+    private(set) var limits: UnsafePointer<LimitRules>?
     let access: UnsafePointer<AccessRules>?
     let compression: UnsafePointer<CompressionRules>?
     let cache: UnsafePointer<CacheRules>?
@@ -135,6 +135,28 @@ struct RoutePlan {
         bodyBytes = behavior.bodyBytes ?? clients.bodyBytes
         cells = runtime.cells
         segments = PathSegments.count(of: path)
+    }
+
+    // For other nodes.
+
+    static let refusalToNodes: UInt16 = 421
+    /// It lives as long as the process.
+    private nonisolated(unsafe) static let refusal = copied([RouteAnswer.given(refusalToNodes, nil)]).baseAddress
+
+    /// What the route does when another node asks for what its cache may have: it fetches and keeps. Who may ask, and what each
+    /// client gets, is seen to by the node that the clients have asked.
+    var forNodes: RoutePlan {
+        var plan = self
+        (plan.addresses, plan.cors, plan.responseHeaders, plan.securityFields) = (nil, nil, nil, nil)
+        (plan.errorPages, plan.mirror, plan.limits) = (nil, nil, nil)
+        if cache != nil, access == nil {
+            plan.features.formIntersection([.split, .rewrite, .requestHeaders, .facts, .compression, .cache])
+            plan.features.formUnion([.unlogged, .unredirected])
+        } else {
+            plan.features = [.answer, .unlogged, .unredirected]
+            (plan.answer, plan.target) = (Self.refusal, -1)
+        }
+        return plan
     }
 }
 

@@ -18,6 +18,7 @@ package final class RoutingTable: @unchecked Sendable {
     let clients: ClientTerms
     let tracing: TracingTerms
     let consumers: ConsumerDirectory
+    let owners: CacheOwners
     /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
     package let runtimeIDBound: Int
     private let matcher: RouteMatcher
@@ -38,11 +39,13 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - securities: what upstreams with TLS are reached with; those without any are not.
     ///   - doubted: of those that take requests, the ones that the health checks do not reach.
     ///   - consumers: who may ask for what routes keep for some.
+    ///   - cacheNodes: those that fetch for each other.
     ///   - isUsable: whether a backend takes requests: its mode and its verdict together.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
         oldestAdopted: UInt64, now: Instant = .now(), securities: BackendSecurities = .none,
-        doubted: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, isUsable: (BackendKey) -> Bool
+        doubted: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cacheNodes: CacheNodes = .none,
+        isUsable: (BackendKey) -> Bool
     ) {
         var runtimes: [BackendRuntime] = []
         var upstreamRuntimes: [UpstreamRuntime] = []
@@ -82,6 +85,13 @@ package final class RoutingTable: @unchecked Sendable {
         let issuers = configuration.authProviders.compactMap { provider in
             registry.issuer(of: provider, generation: generation).map { (provider.name, $0) }
         }
+        owners = CacheOwners(cacheNodes, of: configuration, in: memory) { key in
+            let (runtime, id) = registry.backend(key, generation: generation)
+            runtimes.append(runtime)
+            bound = max(bound, Int(id) + 1)
+            return (runtime.counters, id)
+        }
+        securing += cacheNodes.others.map(\.client)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation
         self.consumers = consumers

@@ -48,7 +48,8 @@ package struct RuntimeRegistry: ~Copyable {
             upstreams[name]!.generation = generation
             return held.runtime
         }
-        let runtime = UpstreamRuntime(firstStep: firstStep, workers: workers)
+        // With the one that serves other nodes.
+        let runtime = UpstreamRuntime(firstStep: firstStep, workers: workers + 1)
         upstreams[name] = Held(runtime: runtime, id: 0, generation: generation)
         return runtime
     }

@@ -16,7 +16,7 @@ enum NodeCommands {
             last = status
             let isHolder = status.virtualAddresses.contains { $0.holder == member.id }
             let isRelieved = status.leader != nil && status.leader != member.id && !isHolder
-            return isRelieved || !hasHeir(status, of: member.id)
+            return isRelieved || !hasCandidate(status, of: member.id)
         }
         guard isRelieved, let last else {
             throw CommandFailure(.failure, "\(name) is drained but still leads; see `gwnode status`")
@@ -39,9 +39,10 @@ enum NodeCommands {
     }
 
     /// Whether another node could take over.
-    private static func hasHeir(_ status: StatusDocument, of node: UInt64) -> Bool {
-        status.nodes.contains { heir in
-            heir.id != node && heir.member == .voter && heir.alive && !heir.drained && heir.transition != .leaving
+    private static func hasCandidate(_ status: StatusDocument, of node: UInt64) -> Bool {
+        status.nodes.contains { candidate in
+            candidate.id != node && candidate.member == .voter && candidate.alive && !candidate.drained
+                && candidate.transition != .leaving
         }
     }
 }

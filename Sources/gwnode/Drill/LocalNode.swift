@@ -32,7 +32,7 @@ final class LocalNode {
         handle = FileDescriptor(owning: raw)
         var words = Self.strings("/proc/\(pid)/cmdline")
         // A process that took another's place would not find that again.
-        let hasTakenOver = words.count == 3 && words[1] == Successor.command
+        let hasTakenOver = words.count == 3 && words[1] == NewProcess.command
         if hasTakenOver { words[1...] = ["run", "--config", words[2]] }
         guard let program = Self.link("/proc/\(pid)/exe"), let directory = Self.link("/proc/\(pid)/cwd") else {
             throw Obstacle(reason: "belongs to another user")

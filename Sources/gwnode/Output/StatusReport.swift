@@ -1,4 +1,5 @@
 import Gateway
+import VirtualIP
 
 /// A status as text for people: what is wrong first, then the cluster in 80 columns, or all of it.
 package enum StatusReport {

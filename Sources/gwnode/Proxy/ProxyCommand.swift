@@ -60,7 +60,7 @@ enum ProxyCommand {
         let (configuration, seed) = try Run.prepare(path)
         // What a node says of its start and of its end is for those who operate one.
         Log.setLevel(.error)
-        let node = try GatewayNode(configuration, path: path, seed: seed, predecessor: nil)
+        let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: nil)
         defer {
             Log.setLevel(.error)
             node.stop(finishingWithin: endLimit)

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// How this node keeps virtual addresses, and hears that others gave them up.
 enum AddressKeeping {
@@ -17,7 +18,8 @@ enum AddressKeeping {
         case .exec(let hook):
             do throws(VirtualIPError) {
                 return try HookedAddresses(
-                    hook, cluster: configuration.cluster, node: configuration.node, onChange: onChange,
+                    hook, cluster: configuration.cluster, node: configuration.node.id, name: configuration.node.name,
+                    onChange: onChange,
                     noteTroubles: noteTroubles)
             } catch {
                 throw StartFailure("\(error)")
@@ -58,12 +60,12 @@ enum AddressKeeping {
 
     /// Nil, and said, where the port is taken: others' releases are then waited for.
     static func listener(
-        on address: SocketAddress, inheriting inherited: Int32?, _ view: SharedClusterView,
-        _ raft: RaftNode<ClusterHost>, _ heir: ConnectionHeir?, _ outliving: OutlivingConnections?
+        on address: SocketAddress, inheriting passed: Int32?, _ view: SharedClusterView,
+        _ raft: RaftNode<ClusterHost>, _ importer: ConnectionImporter?, _ recovery: ConnectionRecovery?
     ) -> NoticeListener? {
         do throws(SystemError) {
             let key: @Sendable (NodeID) -> NoticeKey? = { node in view.current?.sightings[node]?.report.noticeKey }
-            return try NoticeListener(on: address, inheriting: inherited, key: key) { arrival in
+            return try NoticeListener(on: address, inheriting: passed, key: key) { arrival in
                 switch arrival {
                 case .notice(let notice, let sender):
                     switch notice.cause {
@@ -72,10 +74,10 @@ enum AddressKeeping {
                     case .borrowerGone: raft.borrowerGone(notice.node, boot: notice.boot)
                     }
                     if notice.connections > 0, let key = key(notice.node) {
-                        outliving?.rebuilder.bequeathed(by: notice.node)
-                        heir?.bequeathed(notice, key: key, by: sender)
+                        recovery?.rebuilder.orphaned(by: notice.node)
+                        importer?.orphaned(notice, key: key, by: sender)
                     }
-                case .bequest(let note): heir?.received(note)
+                case .orphanNote(let note): importer?.received(note)
                 }
             }
         } catch {

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Synchronization
+import VirtualIP
 
 /// What is wrong with virtual addresses here, from whoever keeps them to `status`, and for the choice of who holds them.
 final class AddressTroubles: Sendable {

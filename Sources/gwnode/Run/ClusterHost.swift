@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// What runs on Raft in this process: the replicated state and the virtual addresses. Confined to the consensus
 /// thread; the others see it through the `ClusterView` that each turn publishes.
@@ -42,24 +43,27 @@ final class ClusterHost: ConsensusHost {
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
     /// Nil where connections can not go along when addresses move.
-    private let heir: ConnectionHeir?
+    private let importer: ConnectionImporter?
     /// Nil where connections end with the machine.
-    private let outliving: OutlivingConnections?
+    private let recovery: ConnectionRecovery?
     private let limits: LimitKeeper
     private let encryptionKeys: EncryptionKeyInbox
+    private let tokenKeys: KeyFetcher
 
     init(
         on node: RaftNode<ClusterHost>, virtualIP: any AddressKeeper, noticeKey: NoticeKey, view: SharedClusterView,
         supplement: OwnSupplement,
-        mover: AddressMover, heir: ConnectionHeir?,
-        outliving: OutlivingConnections?, limits: LimitKeeper, encryptionKeys: EncryptionKeyInbox
+        mover: AddressMover, importer: ConnectionImporter?,
+        recovery: ConnectionRecovery?, limits: LimitKeeper, encryptionKeys: EncryptionKeyInbox,
+        tokenKeys: KeyFetcher
     ) {
         self.node = node
         self.mover = mover
-        self.heir = heir
-        self.outliving = outliving
+        self.importer = importer
+        self.recovery = recovery
         self.limits = limits
         self.encryptionKeys = encryptionKeys
+        self.tokenKeys = tokenKeys
         self.virtualIP = virtualIP
         self.noticeKey = noticeKey
         self.view = view
@@ -111,7 +115,7 @@ final class ClusterHost: ConsensusHost {
             change.at = .now()
             node.propose(Command.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
         }
-        let departure = Departure(plan.departing.intersection(virtualIP.held), to: plan.heir)
+        let departure = Departure(plan.departing.intersection(virtualIP.held), to: plan.nextHolder)
         if mover.departures.want(departure, held: virtualIP.held) { mover.clearDepartures() }
         confirmSurrender()
         moveLeadership(turn.raft)
@@ -120,7 +124,7 @@ final class ClusterHost: ConsensusHost {
             node.spare(spared)
         }
         // Before others see what is held, who may act on it.
-        outliving?.turn(turn, held: virtualIP.held, node)
+        recovery?.turn(turn, held: virtualIP.held, node)
         view.publish(
             ClusterView(
                 state: state.cluster, raft: turn.raft, connected: turn.connected,
@@ -224,6 +228,7 @@ final class ClusterHost: ConsensusHost {
 
     func received(note: [UInt8], from node: NodeID) {
         if LimitNote.isOne(note) { return limits.received(note, from: node) }
+        if KeyNote.isOne(note) { return tokenKeys.received(note, from: node) }
         if EncryptionKeyNote.isOne(note) { return encryptionKeys.received(note, from: node) }
         do throws(DecodingFault) {
             if NodeSupplement.isOne(note) {
@@ -232,37 +237,41 @@ final class ClusterHost: ConsensusHost {
                 if sightings[node]?.report.pid == supplement.pid { sightings[node]?.supplement = supplement }
                 return
             }
-            switch try HandoverNote(decoding: note) {
+            switch try MigrationNote(decoding: note) {
             case .offer(let offer):
-                heir?.offered(offer, by: node)
-                outliving?.rebuilder.moved(offer, by: node)
-            case .taken(let move, let count): mover.carrier?.answered(move: move, by: node, taken: count)
-            case .withdrawn(let move): heir?.withdrawn(move: move, by: node)
-            case .shared(let records): outliving?.rebuilder.shared(records, by: node)
-            case .forsaken(let records): outliving?.rebuilder.forsaken(records, by: node)
+                importer?.offered(offer, by: node)
+                recovery?.rebuilder.moved(offer, by: node)
+            case .taken(let move, let count): mover.exporter?.answered(move: move, by: node, taken: count)
+            case .withdrawn(let move): importer?.withdrawn(move: move, by: node)
+            case .shared(let records): recovery?.rebuilder.shared(records, by: node)
+            case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
             }
         } catch {
             Log.debug("a note of node \(node) can not be read: \(error)")
         }
     }
 
-    /// `heir` has these connections, whose addresses it is about to get. Should its machine die before it shares them, this
+    func received(visitor: Int32, _ word: UInt64) { mover.workers.serveNode(on: visitor, listener: word) }
+
+    /// `nextHolder` has these connections, whose addresses it is about to get. Should its machine die before it shares them, this
     /// node knows them.
-    func carried(_ images: [TCPConnectionImage], to heir: NodeID) { outliving?.rebuilder.carried(images, to: heir) }
+    func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
+        recovery?.rebuilder.carried(images, to: nextHolder)
+    }
 
     /// The connections to `addresses` go on here.
-    func keep(connectionsTo addresses: Set<IPAddress>) { outliving?.rebuilder.stayed(at: addresses) }
+    func keep(connectionsTo addresses: Set<IPAddress>) { recovery?.rebuilder.stayed(at: addresses) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) {
         needsLease = virtualIP.canHold && !addresses.isEmpty
         virtualIP.configure(addresses: addresses, ports: ports)
-        heir?.serve(addresses: addresses, ports: ports)
+        importer?.serve(addresses: addresses, ports: ports)
     }
 
     func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }
 
     /// Another process of this node goes on with the addresses.
-    func leaveAddresses() { virtualIP.leaveToSuccessor() }
+    func leaveAddresses() { virtualIP.leaveToNewProcess() }
 
     /// Gives the addresses up for good; the node is about to stop.
     func shutDown() {

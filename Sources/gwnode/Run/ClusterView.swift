@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// The cluster as this node's consensus thread saw it at the end of its latest turn.
 struct ClusterView: Sendable {

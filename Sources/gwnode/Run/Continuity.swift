@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// How connections of clients go on without this process: as far as the node file wants it and this machine can.
 struct Continuity {
@@ -16,7 +17,7 @@ struct Continuity {
     init(_ configuration: NodeConfiguration) throws(StartFailure) {
         let interface = Self.interface(configuration)
         let rebuilding = configuration.rebuildsConnections ? interface : nil
-        let mute = rebuilding.flatMap(OutlivingConnections.mute(on:))
+        let mute = rebuilding.flatMap(ConnectionRecovery.mute(on:))
         self.interface = interface
         self.mute = mute
         custody = try StartFailure.wrap { () throws(SystemError) in interface == nil ? nil : try Custody(mute) }
@@ -34,22 +35,22 @@ struct Continuity {
     }
 
     /// Hands connections over in planned moves.
-    func carrier(
-        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ outliving: OutlivingConnections?
-    ) -> ConnectionCarrier? {
+    func exporter(
+        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ recovery: ConnectionRecovery?
+    ) -> ConnectionExporter? {
         if interface == nil { return nil }
-        return ConnectionCarrier(raft: raft, tally: workers.moves, rebuilder: outliving?.rebuilder)
+        return ConnectionExporter(raft: raft, tally: workers.moves, rebuilder: recovery?.rebuilder)
     }
 
     /// Goes on with connections of other nodes.
-    func heir(
+    func importer(
         _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView,
-        _ outliving: OutlivingConnections?
-    ) throws(StartFailure) -> ConnectionHeir? {
+        _ recovery: ConnectionRecovery?
+    ) throws(StartFailure) -> ConnectionImporter? {
         guard let interface else { return nil }
         return try StartFailure.wrap { () throws(SystemError) in
-            try ConnectionHeir(on: interface, raft: raft, workers: workers, view: view, tally: workers.moves) {
-                outliving?.rebuilder.inherited($0, ended: $1)
+            try ConnectionImporter(on: interface, raft: raft, workers: workers, view: view, tally: workers.moves) {
+                recovery?.rebuilder.imported($0, ended: $1)
             }
         }
     }

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// Sees to it that the virtual addresses are where clients are served best. Confined to the control thread.
 final class FitnessKeeper {
@@ -40,7 +41,7 @@ final class FitnessKeeper {
         troubles.update(held: view.heldAddresses, configured: serving.configuration?.virtualAddresses ?? [])
         if reach.applied != view.raft.applied { reach = (view.raft.applied, UpstreamReach(view.state.backends)) }
         let fitness = NodeFitness(of: view, reach.nodes, node, serving, at: now)
-        judge.judge(fitness.nodes, heirs: fitness.heirs, leader: view.raft.leader, at: now)
+        judge.judge(fitness.nodes, candidates: fitness.candidates, leader: view.raft.leader, at: now)
         noteLostUpstreams(view)
         if judge.unfit != avoided {
             avoided = judge.unfit
@@ -52,16 +53,16 @@ final class FitnessKeeper {
 
     private func handOver(_ fitness: NodeFitness, at now: Instant) {
         let own = node.node.id
-        guard let heir = judge.heir(of: own, among: fitness.nodes, fitness.heirs, at: now),
+        guard let nextHolder = judge.nextHolder(of: own, among: fitness.nodes, fitness.candidates, at: now),
             let shortcomings = fitness.nodes[own]
         else { return }
         Log.warning(
-            "vip: moving the virtual addresses to \(fitness.name(heir)), which can serve clients better: "
+            "vip: moving the virtual addresses to \(fitness.name(nextHolder)), which can serve clients better: "
                 + "here, \(shortcomings)",
-            [.event("addresses-handed-over"), .node(heir.number), .reason("\(shortcomings)")])
+            [.event("addresses-handed-over"), .node(nextHolder.number), .reason("\(shortcomings)")])
         // A move that fails is made again after a moment.
         nextLook = now + FitnessJudge.patience
-        mover.handOver(to: heir)
+        mover.handOver(to: nextHolder)
     }
 
     /// The cluster calls a backend healthy that most nodes reach, so this node has to say what it does not. Not at once: its

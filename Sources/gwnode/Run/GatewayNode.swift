@@ -4,6 +4,7 @@ import Posix
 import Raft
 import Synchronization
 import TLS
+import VirtualIP
 
 /// One running node: the parts of the process and how they are tied together.
 final class GatewayNode: Sendable {
@@ -18,8 +19,8 @@ final class GatewayNode: Sendable {
     let names: NameService
     let raft: RaftNode<ClusterHost>
     let mover: AddressMover
-    let heir: ConnectionHeir?
-    let outliving: OutlivingConnections?
+    let importer: ConnectionImporter?
+    let recovery: ConnectionRecovery?
     let limits: LimitKeeper
     let admin: AdminServer
     let notices: NoticeListener?
@@ -38,11 +39,11 @@ final class GatewayNode: Sendable {
 
     /// Starts everything, in the place of a former process if there is one. What goes wrong is said in one line.
     init(
-        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, predecessor: Predecessor?
+        _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: OldProcess?
     ) throws(StartFailure) {
         configPath = path
         program = installedPath() ?? ""
-        hasProven = Atomic(predecessor == nil)
+        hasProven = Atomic(oldProcess == nil)
         let upgrades = UpgradeDesk()
         let events = try StartFailure.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
@@ -52,27 +53,31 @@ final class GatewayNode: Sendable {
         let view = SharedClusterView { events.post(.viewChanged) }
         let continuity = try Continuity(configuration)
         let limits = try StartFailure.wrap { () throws(SystemError) in try LimitKeeper() }
-        let proxy = try ProxyOptions(configuration, continuity, limits.limiter)
+        var proxy = try ProxyOptions(configuration, continuity, limits.limiter)
+        let cacheSecret = SharedSecret.random()
+        proxy.desk = try? TLSServer(cacheSecret)
         let serving = Serving(
             firstStep: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
-        let workers = try StartFailure.wrap { () throws(SystemError) in
+        if proxy.desk != nil { serving.supplement.change { $0.cacheSecret = cacheSecret } }
+        let workers = try StartFailure.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: serving.emptyTable())
         }
         let own = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardOrder.version)
-        let inheritance = try predecessor?.takeOver(configuration, own, version: gwnodeVersion)
-        workers.inherit(inheritance?.listeners ?? [:])
-        let raft = try Self.makeRaft(configuration, inheriting: inheritance?.raft)
+        let passed = try oldProcess?.takeOver(configuration, own, version: gwnodeVersion)
+        workers.inherit(passed?.listeners ?? [:])
+        let raft = try Self.makeRaft(configuration, inheriting: passed?.raft)
+        workers.tokenKeys.join { note, node in raft.send(note: note, to: node) }
         let troubles = AddressTroubles(node: configuration.node.name, serving.supplement)
         // Made here so that its errors are told; only the consensus thread ever uses it.
         nonisolated(unsafe) let virtualIP = try AddressKeeping.keeper(
-            configuration, workers, continuity.custody, inheriting: inheritance?.guard,
+            configuration, workers, continuity.custody, inheriting: passed?.guard,
             onChange: { raft.perform { _ in } }, noteTroubles: troubles.note)
         let noticeKey = NoticeKey.random()
-        let outliving = try OutlivingConnections(continuity.sharing, continuity.mute, workers)
+        let recovery = try ConnectionRecovery(continuity.sharing, continuity.mute, workers)
         let mover = AddressMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
-            carrier: continuity.carrier(raft, workers, outliving))
-        let heir = try continuity.heir(raft, workers, view, outliving)
+            exporter: continuity.exporter(raft, workers, recovery))
+        let importer = try continuity.importer(raft, workers, view, recovery)
         passGuard = (virtualIP as? GuardedAddresses)?.pass
         let setWitnesses = (virtualIP as? GuardedAddresses)?.setWitnesses
         let prober = try Self.makeProber(serving, events)
@@ -88,24 +93,24 @@ final class GatewayNode: Sendable {
         self.names = names
         self.raft = raft
         self.mover = mover
-        self.heir = heir
-        self.outliving = outliving
+        self.importer = importer
+        self.recovery = recovery
         self.limits = limits
         self.events = events
         notices = AddressKeeping.listener(
-            on: raft.listenAddress, inheriting: inheritance?.notices, view, raft, heir, outliving)
+            on: raft.listenAddress, inheriting: passed?.notices, view, raft, importer, recovery)
         let services = NodeServices(
             configuration, view: view, serving: serving, liveBoard: LiveBoard(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()
-        let admin = try Self.makeAdmin(configuration, inheriting: inheritance?.admin, services, token)
+        let admin = try Self.makeAdmin(configuration, inheriting: passed?.admin, services, token)
         self.admin = admin
         control = try StartFailure.wrap { () throws(SystemError) in
             try Posix.Thread(name: "control") {
                 GatewayNode.runControl(
                     configuration, seed, events, view, serving, workers, prober, names, raft, mover, renewals, services,
-                    continuity.custody, troubles, limits, encryptionKeys, isSucceeding: inheritance != nil,
+                    continuity.custody, troubles, limits, encryptionKeys, isSucceeding: passed != nil,
                     tellWatchers: { admin.tellWatchers() }
                 ) { peers in
                     setWitnesses?(Witnesses(node: configuration.node.id, key: noticeKey, peers: peers))
@@ -115,14 +120,14 @@ final class GatewayNode: Sendable {
         try StartFailure.wrap { () throws(SystemError) in
             try limits.start(workers) { note, node in raft.send(note: note, to: node) }
         }
-        predecessor?.tell(.begins)
+        oldProcess?.tell(.begins)
         do throws(RaftNodeError) {
             try raft.start(
                 makeHost: {
                     ClusterHost(
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
-                        supplement: serving.supplement, mover: mover, heir: heir, outliving: outliving,
-                        limits: limits, encryptionKeys: encryptionKeys)
+                        supplement: serving.supplement, mover: mover, importer: importer, recovery: recovery,
+                        limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys)
                 },
                 ended: { [weak self] reason in self?.failure.withLock { $0 = reason } })
         } catch {
@@ -132,7 +137,7 @@ final class GatewayNode: Sendable {
             guard let self else { return done(.failure(.unavailable("this node is stopping"))) }
             upgrade(done: done)
         }
-        if let predecessor, let inheritance { try succeed(predecessor, inheritance) }
+        if let oldProcess, let passed { try takeOver(from: oldProcess, passed) }
     }
 
     var timing: Timing { Timing(configuration.timing) }
@@ -149,11 +154,11 @@ final class GatewayNode: Sendable {
     func stopRemains() { workers.stop(drainingUntil: .now() + GatewayNode.drainLimit) }
 
     private static func makeRaft(
-        _ configuration: NodeConfiguration, inheriting heritage: RaftHeritage?
+        _ configuration: NodeConfiguration, inheriting passed: PassedRaft?
     ) throws(StartFailure) -> RaftNode<ClusterHost> {
         try StartFailure.wrap { () throws(SystemError) in try makeDirectories(configuration.dataDirectory) }
         var options = try RaftNodeOptions(configuration)
-        options.heritage = heritage
+        options.passed = passed
         do throws(RaftNodeError) { return try RaftNode(options) } catch { throw StartFailure("\(error)") }
     }
 
@@ -170,13 +175,13 @@ final class GatewayNode: Sendable {
     }
 
     private static func makeAdmin(
-        _ configuration: NodeConfiguration, inheriting inherited: Int32?, _ services: NodeServices, _ token: AdminToken?
+        _ configuration: NodeConfiguration, inheriting passed: Int32?, _ services: NodeServices, _ token: AdminToken?
     ) throws(StartFailure) -> AdminServer {
         let certificate = try adminCertificate(configuration)
         let handler = AdminHandler(services: services.adminServices, names: adminNames(configuration), token: token)
         do throws(AdminServerError) {
             return try AdminServer(
-                configuration.admin, rights: configuration.adminSocket, inheriting: inherited, handler: handler,
+                configuration.admin, rights: configuration.adminSocket, inheriting: passed, handler: handler,
                 certificate: certificate)
         } catch {
             throw StartFailure("\(error)")
@@ -205,8 +210,10 @@ final class GatewayNode: Sendable {
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         let keeper = NameKeeper(names, serving)
+        let issuerKeys = IssuerKeyKeeper(workers.tokenKeys)
         let proposals = OwnProposals(
             node: configuration, view: view, serving: serving, seed: seed, renewals: renewals, names: keeper,
+            issuerKeys: issuerKeys,
             propose: { command, timeout, done in
                 raft.propose(command.encoded(), timeout: timeout) { _ in done() }
             }, takeSample: services.liveBoard.takeSample, publishInfo: { raft.publish(info: $0) },
@@ -228,7 +235,12 @@ final class GatewayNode: Sendable {
             }, wake: { events.post(.perform {}) })
         let control = ServingControl(
             node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
-            encryption: encryption, configureVirtualIP: { addresses.configure($0, ports: $1) },
+            issuerKeys: issuerKeys, encryption: encryption,
+            neighbours: CacheNeighbours(of: configuration.node.id) {
+                let peers = raft.status?.peers ?? []
+                return Dictionary(peers.compactMap { peer in peer.resolved.map { (peer.id, $0) } }) { first, _ in first
+                }
+            }, configureVirtualIP: { addresses.configure($0, ports: $1) },
             adopted: { configuration in
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)
@@ -260,8 +272,8 @@ final class GatewayNode: Sendable {
         limits.stop()
         raft.perform { $0.shutDown() }
         raft.stop(graceful: true)
-        heir?.stop()
-        outliving?.stop()
+        importer?.stop()
+        recovery?.stop()
         workers.stop(drainingUntil: .now() + limit)
         stopControl()
         prober.stop()

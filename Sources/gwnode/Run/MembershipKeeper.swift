@@ -82,9 +82,9 @@ final class MembershipKeeper {
                 flag.set(false)
                 note(change, refusal)
             }
-        case .handOver(let heir):
-            Log.info("members: this node is drained or being removed; asking node \(heir) to lead")
-            mover.handOver(to: heir) { flag.set(false) }
+        case .handOver(let nextLeader):
+            Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
+            mover.handOver(to: nextLeader) { flag.set(false) }
         case .forget(let nodes):
             raft.propose(Command.forgetMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
                 flag.set(false)

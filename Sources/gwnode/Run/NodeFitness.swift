@@ -1,12 +1,13 @@
 import Gateway
 import Posix
 import Raft
+import VirtualIP
 
 /// How well each node serves clients, as this one knows it. Released programs say nothing of it, and are left out.
 struct NodeFitness {
     private(set) var nodes: [NodeID: Shortcomings] = [:]
     /// Those that could lead.
-    private(set) var heirs: Set<NodeID> = []
+    private(set) var candidates: Set<NodeID> = []
     private let directory: MemberDirectory
 
     /// `reach` is that of the state in `view`.
@@ -18,7 +19,7 @@ struct NodeFitness {
                 lostUpstreams: reach.lost(by: id).count,
                 refusedAddresses: Int(supplement.refusedAddresses))
             guard let member = directory[id], member.standing == .voter, member.transition != .leaving else { return }
-            if !member.isDrained && !reach.isUnknown(to: id) { heirs.insert(id) }
+            if !member.isDrained && !reach.isUnknown(to: id) { candidates.insert(id) }
         }
         note(node.node.id, serving.supplement.current)
         for id in view.connected {

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// All nodes purge their caches when they apply the entry.
 extension NodeServices {

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// Consumers count on all nodes as soon as the cluster has agreed on them.
 extension NodeServices {

@@ -12,7 +12,7 @@ import TLS
 /// proposal is made again and one that arrived is not.
 final class OwnProposals {
     enum Kind: Int, CaseIterable, Sendable {
-        case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names
+        case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
     }
 
     private static let timeout = Nanoseconds.seconds(2)
@@ -28,6 +28,7 @@ final class OwnProposals {
     private let send: (_ note: [UInt8], _ node: NodeID) -> Void
     private let membersBelow: (FeatureLevel) -> [String]
     private let names: NameKeeper
+    private let issuerKeys: IssuerKeyKeeper
     /// The kinds with a proposal under way.
     private let pending = PendingKinds()
     private var reporter: HealthReporter
@@ -42,7 +43,7 @@ final class OwnProposals {
 
     init(
         node: NodeConfiguration, view: SharedClusterView, serving: Serving, seed: SeedConfiguration?,
-        renewals: SharedRenewals, names: NameKeeper,
+        renewals: SharedRenewals, names: NameKeeper, issuerKeys: IssuerKeyKeeper,
         propose: @escaping (Command, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
         takeSample: @escaping () -> LiveSample?, publishInfo: @escaping ([UInt8]) -> Void,
         send: @escaping (_ note: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
@@ -53,6 +54,7 @@ final class OwnProposals {
         self.seed = seed
         self.renewals = renewals
         self.names = names
+        self.issuerKeys = issuerKeys
         self.propose = propose
         self.takeSample = takeSample
         self.publishInfo = publishInfo
@@ -126,6 +128,7 @@ final class OwnProposals {
         case .ticketKey: return isLeader ? rotateTicketKeys(view) : nil
         case .stickySecret: return isLeader ? makeStickySecret(view.state) : nil
         case .names: return isLeader ? names.command(view) : nil
+        case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
         case .forget: return isLeader ? forgetReportsOfTheAbsent(view) : nil
         }
     }

@@ -21,26 +21,26 @@ enum Run {
 
     /// A process that another one of this node has started to take its place.
     static func takeOver(configPath: String) -> ExitCode {
-        guard let predecessor = Predecessor() else { return .failure }
+        guard let oldProcess = OldProcess() else { return .failure }
         defer { Log.flush() }
         do throws(StartFailure) {
-            return try run(configPath, in: predecessor)
+            return try run(configPath, in: oldProcess)
         } catch {
-            predecessor.tell(.refused(error.description.replacing("\n", with: "; ")))
+            oldProcess.tell(.refused(error.description.replacing("\n", with: "; ")))
             Log.error("upgrade: this process cannot take over: \(error)")
             return .failure
         }
     }
 
-    /// - Parameter predecessor: in whose place; nil for a node that did not run.
-    private static func run(_ path: String, in predecessor: Predecessor?) throws(StartFailure) -> ExitCode {
+    /// - Parameter old process: in whose place; nil for a node that did not run.
+    private static func run(_ path: String, in oldProcess: OldProcess?) throws(StartFailure) -> ExitCode {
         // What is ignored never arrives, and whoever starts programs with nohup(1) wants to reload them, too.
         signal(SIGHUP, SIG_DFL)
         // Before any other thread, so that all of them leave the signals to this one.
         let arrivals = try StartFailure.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
         ignoreBrokenPipes()
         let (configuration, seed) = try prepare(path)
-        let node = try GatewayNode(configuration, path: path, seed: seed, predecessor: predecessor)
+        let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
         let manager = ServiceManager()
         Log.info(
             "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "

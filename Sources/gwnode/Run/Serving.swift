@@ -13,6 +13,7 @@ final class Serving: Sendable {
         /// What backends are reached with.
         var securities = BackendSecurities.none
         var consumers = ConsumerDirectory.none
+        var cacheNodes = CacheNodes.none
         /// What is wrong with the files of this node, for the operator.
         var problems: [String] = []
         /// The first of them over which this process helps itself with what files held before; another could not.
@@ -166,7 +167,7 @@ final class Serving: Sendable {
             let table = RoutingTable(
                 configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
                 securities: state.securities, doubted: availability.doubted, consumers: state.consumers,
-                isUsable: availability.usable.contains)
+                cacheNodes: state.cacheNodes, isUsable: availability.usable.contains)
             state.runtimes = configuration.backendKeys.compactMap { backend in
                 state.registry.runtime(backend).map { (backend, $0) }
             }

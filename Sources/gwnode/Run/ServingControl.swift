@@ -11,6 +11,8 @@ final class ServingControl {
     private let workers: WorkerPool
     private let prober: HealthProber
     private let names: NameKeeper
+    private let issuerKeys: IssuerKeyKeeper
+    private let neighbours: CacheNeighbours
     private let lastKnown: LastKnownConfiguration
     /// What the newest routing table was judged by; nil when this node has come to another verdict since.
     private var judged: (applied: LogIndex, hasQuorum: Bool)?
@@ -56,7 +58,8 @@ final class ServingControl {
 
     init(
         node: NodeConfiguration, view: SharedClusterView, serving: Serving, workers: WorkerPool, prober: HealthProber,
-        names: NameKeeper, encryption: EncryptionKeyKeeper,
+        names: NameKeeper, issuerKeys: IssuerKeyKeeper, encryption: EncryptionKeyKeeper,
+        neighbours: CacheNeighbours,
         configureVirtualIP: @escaping (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void,
         adopted: @escaping (GatewayConfiguration) -> Void
     ) {
@@ -66,6 +69,8 @@ final class ServingControl {
         self.workers = workers
         self.prober = prober
         self.names = names
+        self.issuerKeys = issuerKeys
+        self.neighbours = neighbours
         self.encryption = encryption
         managed = ManagedCertificateStore(dataDirectory: node.dataDirectory)
         self.configureVirtualIP = configureVirtualIP
@@ -123,6 +128,7 @@ final class ServingControl {
     /// To be called after every event and from time to time.
     func update() {
         guard let view = view.current else { return }
+        issuerKeys.update(view)
         if view.raft.hasQuorum { waitsForQuorumUntil = .zero }
         if Instant.now() < waitsForQuorumUntil { return }
         if let record = view.state.configuration, record.revision != seenRevision {
@@ -139,8 +145,9 @@ final class ServingControl {
         if view.raft.hasQuorum { adopt(view.state.certificates) }
         security.adopt(view.state.ticketKeys)
         retryListeners()
-        if judged.map({ $0 != (view.raft.applied, view.raft.hasQuorum) }) ?? true {
-            publish(view, configurationHasChanged: false)
+        let hasOtherNodes = adopt(neighbours.nodes(in: view))
+        if hasOtherNodes || judged.map({ $0 != (view.raft.applied, view.raft.hasQuorum) }) ?? true {
+            publish(view, configurationHasChanged: hasOtherNodes)
         }
         if Instant.now() >= nextSave { save() }
     }
@@ -148,8 +155,17 @@ final class ServingControl {
     private func purge(_ purges: CachePurges) {
         if seenPurges == purges.count { return }
         // What came before the first word of the cluster may have been purged since.
-        for purge in seenPurges.map({ purges.behind($0) }) ?? [.all] { workers.cache.purge(purge) }
+        workers.cache.carryOut(seenPurges.map { purges.behind($0) } ?? [.all], count: purges.count)
         seenPurges = purges.count
+    }
+
+    /// True when routes have to know.
+    private func adopt(_ nodes: CacheNodes) -> Bool {
+        serving.withState { state in
+            guard nodes != state.cacheNodes else { return false }
+            state.cacheNodes = nodes
+            return state.configuration?.routes.contains { $0.behavior.cache != nil } ?? false
+        }
     }
 
     /// What the cluster got by itself, and what it shows to get more.

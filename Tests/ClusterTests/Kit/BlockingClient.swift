@@ -41,11 +41,19 @@ struct BlockingClient: ~Copyable {
     mutating func request(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
     ) throws(Failure) -> Response {
-        var head = "\(method) \(path) HTTP/1.1\r\nHost: \(address)\r\n"
+        try ask(method, path, fields: fields, body: body)
+        return try answer()
+    }
+
+    /// Sends a request; `answer` brings what comes of it.
+    func ask(
+        _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
+    ) throws(Failure) {
+        var head = "\(method) \(path) HTTP/1.1\r\n"
+        if fields["Host"] == nil { head += "Host: \(address)\r\n" }
         for (name, value) in fields { head += "\(name): \(value)\r\n" }
         if !body.isEmpty { head += "Content-Length: \(body.utf8.count)\r\n" }
         try send(Array((head + "\r\n" + body).utf8))
-        return try receive()
     }
 
     private func send(_ bytes: [UInt8]) throws(Failure) {
@@ -59,7 +67,7 @@ struct BlockingClient: ~Copyable {
         }
     }
 
-    private mutating func receive() throws(Failure) -> Response {
+    mutating func answer() throws(Failure) -> Response {
         let end: [UInt8] = Array("\r\n\r\n".utf8)
         var headEnd = 0
         while true {

@@ -52,7 +52,7 @@ import Testing
         while true {
             switch run.step {
             case .ask(let call):
-                let request = "\(call.method.rawValue) \(call.address.target)"
+                let request = "\(call.method.word) \(call.address.target)"
                 guard let line = rest.popFirst() else { return steps + ["asks \(request)"] }
                 #expect(request == line.request, "after \(steps)")
                 if call.method == .post {

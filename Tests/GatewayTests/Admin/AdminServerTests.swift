@@ -77,7 +77,7 @@ import Testing
         let client = try AdminClient(server.address)
         try client.send(head("GET /livez"))
         #expect(try client.receiveResponse().contains("200 OK"))
-        server.leaveToSuccessor()
+        server.leaveToNewProcess()
         var next: AdminServer?
         let limit = Instant.now() + .seconds(10)
         while next == nil, Instant.now() < limit {

@@ -1,6 +1,8 @@
 import Gateway
 import Posix
+import TLS
 import Testing
+import VirtualIP
 
 @Suite struct NodeSupplementTests {
     private static func problem(
@@ -21,6 +23,7 @@ import Testing
         _ = resolver.replaceNames([.host("app.internal"): [DNSEndpoint(SocketAddress("10.0.0.1:0")!)]])
         supplement.names = resolver.records.map { NameReport($0.key, $0.value, at: .zero) }
         #expect(supplement.names.count == 1)
+        supplement.cacheSecret = .random()
         #expect(try NodeSupplement(decoding: supplement.encoded()) == supplement)
     }
 
@@ -44,7 +47,7 @@ import Testing
     /// The released program takes a note for one of open connections, and ignores those of another version.
     @Test func theReleasedProgramIgnoresIt() {
         #expect(throws: DecodingFault.unknownVersion(0xF0)) {
-            try HandoverNote(decoding: NodeSupplement(pid: 7).encoded())
+            try MigrationNote(decoding: NodeSupplement(pid: 7).encoded())
         }
     }
 

@@ -3,6 +3,7 @@ import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// A worker gives connections at rest into custody; the keeper stands in this process for the guard's.
 @Suite struct CustodyTests {

@@ -2,6 +2,7 @@ import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// Open plain connections that leave their worker between two requests, and go on in another.
 @Suite struct DepartureTests {

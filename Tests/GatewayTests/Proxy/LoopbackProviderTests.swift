@@ -2,6 +2,7 @@ import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 private let address = IPAddress("127.0.0.100")!
 

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 /// What released programs wrote is read for ever, and written so until the cluster's feature level rises.
 @Suite struct ReleasedFormatTests {
@@ -26,9 +27,9 @@ import Testing
         "change": { try ReplicatedState.Change(decoding: $0).encoded() },
         "state": { try ReplicatedState(decoding: $0).encoded() },
         "report": { try NodeReport(decoding: $0).encoded() },
-        "note": { try HandoverNote(decoding: $0).encoded() },
+        "note": { try MigrationNote(decoding: $0).encoded() },
         "records": { try ConnectionRecords(decoding: $0).encoded() },
-        "legacy": { try Legacy(decoding: $0).encoded() },
+        "legacy": { try OrphanList(decoding: $0).encoded() },
         "order": { try GuardOrder(decoding: $0).encoded() },
         "guard-report": { try GuardReport(decoding: $0).encoded() },
         "upgrade": { try UpgradeMessage(decoding: $0).encoded() },

@@ -74,7 +74,8 @@ import Testing
     func whoMayAskIsSaid(pair: String, status: Int?, last: String) throws {
         let file = """
             { listeners: [{ name: "http", port: 80 }], upstreams: [{ name: "a", backends: ["10.0.0.1:80"] }],
-              routes: [{ path: "/", upstream: "a", auth: ["basic"], consumers: ["group:staff", "eve"] }] }
+              routes: [{ path: "/", upstream: "a", auth: ["basic"], consumers: ["group:staff", "eve"],
+                requestHeaders: { set: { "X-Who": "{consumer}" } } }] }
             """
         let hash = PasswordHash(text: "$y$hash")
         let consumers = Consumers.after([
@@ -92,6 +93,7 @@ import Testing
         #expect(document.head?.contains { $0.hasPrefix("Authorization") } != true)
         if status == nil {
             #expect(decisions(document).contains("authentication: if it is right, the password of bob"))
+            #expect(document.head?.contains("X-Who: bob") == true)
         }
     }
 

@@ -2,6 +2,7 @@ import Gateway
 import Posix
 import Raft
 import Testing
+import VirtualIP
 
 @Suite struct UpgradeMessageTests {
     private static let leading = Continuation.Leading(
@@ -22,9 +23,9 @@ import Testing
     private static let messages: [UpgradeMessage] = [
         .hello(pid: 4711), .prepared(version: "1.2"), .refused("why"), .begins, .serves, .proven,
         .offer(offer()), .listeners(SocketAddress("[2001:db8::1]:443")!),
-        .estate(UpgradeEstate(continuation: continuation, hadQuorum: true, hasNotices: true, watch: nil)),
-        .estate(UpgradeEstate(continuation: nil, hadQuorum: false, hasNotices: false, watch: nil)),
-        .estate(UpgradeEstate(continuation: nil, hadQuorum: false, hasNotices: false, watch: watch)),
+        .state(PassedState(continuation: continuation, hadQuorum: true, hasNotices: true, watch: nil)),
+        .state(PassedState(continuation: nil, hadQuorum: false, hasNotices: false, watch: nil)),
+        .state(PassedState(continuation: nil, hadQuorum: false, hasNotices: false, watch: watch)),
         .connections(unread: [[], [1, 2, 3]]),
     ]
 

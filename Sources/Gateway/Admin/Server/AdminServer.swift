@@ -50,7 +50,7 @@ package final class AdminServer: Sendable {
     package var descriptor: Int32 { listener.descriptor }
 
     /// Leaves new connections to another process, for good; those that are there are answered yet.
-    package func leaveToSuccessor() {
+    package func leaveToNewProcess() {
         isLeft.store(true, ordering: .releasing)
         while !mailbox.post(.leave) { sched_yield() }
     }

@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// What a node tells the others about itself a few times a second, so that each of them can answer for all.
 package struct NodeReport: Hashable, Sendable {
@@ -63,7 +64,7 @@ package struct NodeReport: Hashable, Sendable {
     }
 
     package enum Limit {
-        package static let versionBytes = 64
+        package static let versionBytes = GuardIdentity.versionBytes
         /// Backends whose running requests are told; those with the fewest are left out first.
         package static let backends = 190
         /// Ejected ones that are told.

@@ -1,3 +1,5 @@
+import VirtualIP
+
 /// The answer of `GET /v1/status` and of `gwnode status --format json`. Its keys are kept from version to version;
 /// new ones may be added.
 package struct StatusDocument: Codable, Hashable, Sendable {

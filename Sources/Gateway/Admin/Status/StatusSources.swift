@@ -1,5 +1,6 @@
 import Posix
 import Raft
+import VirtualIP
 
 /// Everything that one node knows of the cluster at one moment, and the status document made of it.
 package struct StatusSources: Sendable {

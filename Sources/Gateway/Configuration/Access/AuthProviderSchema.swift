@@ -1,3 +1,5 @@
+import Posix
+
 /// The value of `type`.
 private enum ProviderWord: String, CaseIterable {
     case key

@@ -16,7 +16,7 @@ extension FieldGroup where Value == ForwardTerms {
             "Headers of its response that the backends get. The first one is the consumer's name, called NAME/VALUE."
         ).example("[\"X-Auth-Request-User\"]"),
         .optional(
-            "signIn", Schema<RequestText>.redirectTarget,
+            "signIn", Schema<RequestText>.signInTarget,
             "Where browsers are sent that have not signed in. {url} is the requested URL. Default: they get 401."
         ).example("\"/oauth2/start?rd={url}\""),
         make: { ForwardTerms(upstream: $0, path: $1, copyHeaders: $2, signIn: $3) })

@@ -84,7 +84,12 @@ extension Schema where Value == String {
 extension Schema where Value == TokenTerms.Keys {
     fileprivate static var tokenKeys: Schema {
         text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) { text throws(TextFault) in
-            if text.hasPrefix("https://") || text.hasPrefix("http://") { return .url(text) }
+            if text.hasPrefix("https://") || text.hasPrefix("http://") {
+                guard text.utf8.count <= IssuerKeys.Limit.urlBytes else {
+                    throw TextFault(wrong: "too long", right: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
+                }
+                return .url(text)
+            }
             let first = text.first { !$0.isWhitespace }
             guard first == "{" || first == "-" else {
                 guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {

@@ -15,6 +15,8 @@ package struct RequestText: Hashable, Sendable {
         /// The client's address.
         case client
         case requestId
+        /// The name of the consumer who asks; empty without one, and until it is known.
+        case consumer
         /// The whole address that was asked for, encoded so that it can stand in a query.
         case url
     }

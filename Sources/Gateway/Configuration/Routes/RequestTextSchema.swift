@@ -25,6 +25,14 @@ extension Schema where Value == RequestText {
             \.isRedirectTarget, wrong: "has no host, or a host that clients could choose", right: "use \(noun)")
     }
 
+    /// The same for clients of whom nobody knows yet who they are.
+    static var signInTarget: Schema {
+        redirectTarget.rule(
+            { !$0.pieces.contains(.variable(.consumer)) },
+            wrong: "has {consumer}, but clients are sent there before anybody knows who they are",
+            right: "use {url} or another placeholder")
+    }
+
     private static func requestText(_ noun: String, isGood: @escaping @Sendable (String) -> Bool) -> Schema {
         text(noun) { text throws(TextFault) in
             guard isGood(text) else {
@@ -53,7 +61,7 @@ extension RequestText {
             case .variable(.host): "host"
             case .variable(.path), .variable(.rest): "/"
             case .variable(.query): "?"
-            case .variable(.client), .variable(.requestId), .variable(.url): "@"
+            case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url): "@"
             }
         }.joined()
         // Two slashes would begin a host.

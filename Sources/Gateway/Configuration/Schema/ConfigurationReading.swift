@@ -1,3 +1,5 @@
+import Posix
+
 /// What a configuration file came to.
 package struct ConfigurationReading<Value: Sendable>: Sendable {
     /// What the text is read for.

@@ -1,3 +1,5 @@
+import Posix
+
 extension Schema {
     static func array<Element: Sendable>(
         of element: Schema<Element>, count allowed: ClosedRange<Int>

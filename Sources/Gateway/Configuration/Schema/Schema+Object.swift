@@ -1,3 +1,5 @@
+import Posix
+
 /// One key of an object with the schema of its value.
 struct Field<Value: Sendable>: Sendable {
     let key: String

@@ -1,3 +1,5 @@
+import Posix
+
 /// How one kind of value is written in a configuration file: reads it, checks it and describes it.
 ///
 /// A schema never stops at the first problem: it reports to the reader and goes on, and gives nil at the end.

@@ -1,3 +1,5 @@
+import Posix
+
 /// Goes through a file's values for the schemas: knows where it is, and collects what is wrong.
 struct SchemaReader {
     private enum Step {

@@ -1,5 +1,5 @@
 /// What the compression of a route makes of an answer.
-enum CompressionEffect: Equatable {
+package enum CompressionEffect: Equatable {
     case none
     /// Another client would get it compressed.
     case varies

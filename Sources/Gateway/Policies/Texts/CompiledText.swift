@@ -45,9 +45,12 @@ struct CompiledText {
             switch part.variable {
             case .path where !isBegun: writeBegin(facts.path, &isBegun, &output)
             case .rest where !isBegun: writeBegin(facts.rest, &isBegun, &output)
+            case .requestId where !isBegun: writeBegin(facts.requestID, &isBegun, &output)
             case .some(let variable):
+                let end = output.end
                 write(variable, facts, .address, &output)
-                isBegun = true
+                // It can be empty.
+                isBegun = isBegun || output.end > end
             case nil where !isBegun:
                 let text = part.text.drop { $0 == .slash }
                 output.write(UnsafeRawBufferPointer(rebasing: text))
@@ -57,9 +60,9 @@ struct CompiledText {
         }
     }
 
-    /// The path without the slashes that it begins with: one is there.
-    private func writeBegin(_ path: UnsafeRawBufferPointer, _ isBegun: inout Bool, _ output: inout HeadOutput) {
-        let text = path.drop { $0 == .slash }
+    /// The text without the slashes that it begins with: one is there.
+    private func writeBegin(_ text: UnsafeRawBufferPointer, _ isBegun: inout Bool, _ output: inout HeadOutput) {
+        let text = text.drop { $0 == .slash }
         output.write(UnsafeRawBufferPointer(rebasing: text), as: .address)
         isBegun = !text.isEmpty
     }
@@ -75,6 +78,8 @@ struct CompiledText {
         case .scheme: output.write(facts.isSecure ? "https" : "http")
         case .client: output.write(facts.client)
         case .requestId: output.write(facts.requestID, as: form)
+        // In an address it is one segment of the path, or one parameter.
+        case .consumer: output.write(facts.consumer, as: form == .address ? .parameter : form)
         case .url:
             output.write(facts.isSecure ? "https%3A%2F%2F" : "http%3A%2F%2F")
             output.write(facts.authority, as: .parameter)

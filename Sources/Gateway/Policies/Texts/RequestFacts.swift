@@ -20,6 +20,8 @@ struct RequestFacts {
 
     private let measures: Measures
     private let texts: UnsafeRawPointer
+    /// The name of who asks; not part of the copy, as it is known later.
+    var consumer = UnsafeRawBufferPointer.empty
 
     /// - Parameter copy: what `write` wrote, where the alignment is that of an allocation.
     init(_ copy: UnsafeRawBufferPointer) {

@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// A client's connection. What belongs to one request is in `Request`.
 struct ClientConnection {
@@ -21,7 +22,7 @@ struct ClientConnection {
 
     /// What the connection's deadline is for.
     enum Timer {
-        case none, introduction, requestHead, keepAlive, write, linger
+        case none, introduction, requestHead, keepAlive, write, linger, sign
     }
 
     /// What the guard has of the connection.

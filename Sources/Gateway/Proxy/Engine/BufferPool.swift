@@ -103,6 +103,10 @@ struct HeldBytes: BitwiseCopyable {
     @inline(__always)
     mutating func grow(by added: Int) { count += UInt32(added) }
 
+    /// Where room begins; there must be some.
+    @inline(__always)
+    fileprivate var end: UnsafeMutableRawPointer { base! + start + Int(count) }
+
     /// Writes behind the bytes in use; there must be room.
     fileprivate mutating func write(_ bytes: UnsafeRawBufferPointer) {
         guard let source = bytes.baseAddress, let base else { return }
@@ -212,14 +216,24 @@ struct BufferPool: ~Copyable {
 
     /// Copies bytes behind those that are held, into a larger buffer where they need one.
     mutating func append(_ bytes: UnsafeRawBufferPointer, to held: inout HeldBytes) {
-        if held.room < bytes.count {
-            let size = size(for: Int(held.count) + bytes.count)
-            var larger = HeldBytes(base: take(size), size: size)
-            larger.write(held.bytes)
-            giveBack(&held)
-            held = larger
-        }
-        held.write(bytes)
+        guard !bytes.isEmpty, let source = bytes.baseAddress else { return }
+        reserve(bytes.count, behind: &held).copyMemory(from: source, byteCount: bytes.count)
+        held.grow(by: bytes.count)
+    }
+
+    /// Room for so many bytes behind those that are held, in a larger buffer where they need one. They count once `held` has grown.
+    @inline(__always)
+    mutating func reserve(_ count: Int, behind held: inout HeldBytes) -> UnsafeMutableRawPointer {
+        if held.room < count { enlarge(&held, by: count) }
+        return held.end
+    }
+
+    private mutating func enlarge(_ held: inout HeldBytes, by count: Int) {
+        let size = size(for: Int(held.count) + count)
+        var larger = HeldBytes(base: take(size), size: size)
+        larger.write(held.bytes)
+        giveBack(&held)
+        held = larger
     }
 
     /// Gives the first bytes away; a buffer without any goes back.

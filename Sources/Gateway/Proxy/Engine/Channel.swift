@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Posix
+import VirtualIP
 
 /// What an engine knows of one slot's socket. All zero while the slot is free.
 struct Channel: BitwiseCopyable {

@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// Something that an engine has finished.
 package enum Completion {
@@ -139,18 +140,6 @@ package protocol Engine: ~Copyable {
     func localAddress(_ slot: Slot) -> SocketAddress?
     /// How many bytes of all that were sent the peer's kernel has acknowledged.
     func acknowledgedBytes(_ slot: Slot) -> UInt64
-}
-
-/// A socket that an engine let go of, and that its taker closes.
-package struct DetachedSocket: Hashable, Sendable {
-    package var descriptor: Int32
-    /// Received, and not yet used by anyone.
-    package var unread: [UInt8]
-
-    package init(descriptor: Int32, unread: [UInt8]) {
-        self.descriptor = descriptor
-        self.unread = unread
-    }
 }
 
 package enum CloseManner {

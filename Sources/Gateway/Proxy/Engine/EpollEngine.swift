@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Posix
+import VirtualIP
 
 /// The engine that runs on every Linux: edge-triggered epoll, each socket registered once for everything.
 package struct EpollEngine: ~Copyable, Engine {

@@ -1,6 +1,7 @@
 import CLinux
 import Glibc
 import Posix
+import VirtualIP
 
 /// Opening and closing.
 extension RingEngine {

@@ -154,7 +154,12 @@ struct Request {
     var awaitsContinue: Bool { !isBodyRead && !isBodyDue && exchange.request.expectsContinue }
 
     /// What is known of it for texts.
-    var knownFacts: RequestFacts? { facts.base == nil ? nil : RequestFacts(facts.bytes) }
+    var knownFacts: RequestFacts? {
+        if facts.base == nil { return nil }
+        var known = RequestFacts(facts.bytes)
+        if let consumer { known.consumer = consumer.pointee.name }
+        return known
+    }
 
     /// The upstream that it is routed to.
     @inline(__always)

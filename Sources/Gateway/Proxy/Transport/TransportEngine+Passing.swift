@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// What is the same for plain and secured connections.
 extension TransportEngine where Base: ~Copyable {

@@ -14,6 +14,8 @@ struct UpstreamConnection {
         case mirroring
         /// Asks whether a request may be served, which waits for the answer.
         case asking
+        /// Leads to another node, which is to bring an answer for the cache.
+        case nodeFetch
         /// Closed; the slot waits for the engine to let go of it.
         case closed
     }
@@ -44,6 +46,8 @@ struct UpstreamConnection {
     var parse = ParseProgress()
     /// Of the request's pause, see `PausedRequest`, where it asks on behalf of one.
     var question: UInt64 = 0
+    /// Retained.
+    var nodeFetch: Unmanaged<NodeFetch>?
     /// What there is of a head that is longer than an engine holds. Of a mirror or a question, the request until it can be sent.
     var longHead = HeldBytes.none
     /// A response head, the first or one after an interim one, comes next.

@@ -61,6 +61,12 @@ struct UpstreamPool: ~Copyable {
                 lists[Int(backend.runtimeID)].isShared = upstream.introduces == nil
             }
         }
+        for node in table.owners.nodes {
+            lists[Int(node.backend.runtimeID)].address = node.backend.address
+            lists[Int(node.backend.runtimeID)].security = node.backend.security?.toOpaque()
+            lists[Int(node.backend.runtimeID)].version = node.backend.version
+            lists[Int(node.backend.runtimeID)].isShared = true
+        }
         sessions += Array(repeating: nil, count: bound - sessions.count)
         for (index, list) in before.enumerated()
         where lists[index].address != list.address || lists[index].security != list.security {

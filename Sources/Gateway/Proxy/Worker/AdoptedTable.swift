@@ -8,17 +8,28 @@ struct AdoptedTable {
     let clients: ClientTerms
     let consumers: ConsumerIndex
     let tracing: TracingTerms
+    let owners: CacheOwners
     let generation: UInt64
     var users = 0
+    /// Its plans are its own.
+    private let isForNodes: Bool
 
-    init(_ table: RoutingTable) {
+    /// - Parameter isForNodes: it is used for requests of other nodes.
+    init(_ table: RoutingTable, isForNodes: Bool) {
+        self.isForNodes = isForNodes
         self.table = .passRetained(table)
         targets = table.targets
-        plans = table.plans
-        clients = table.clients
+        plans = isForNodes ? copied(table.plans.map(\.forNodes)) : table.plans
+        clients = isForNodes ? table.clients.forNodes : table.clients
         consumers = table.consumers.index
         tracing = table.tracing
+        owners = isForNodes ? .none : table.owners
         generation = table.generation
+    }
+
+    fileprivate func release() {
+        if isForNodes { plans.deallocate() }
+        table.release()
     }
 
     @inline(__always)
@@ -33,9 +44,11 @@ struct AdoptedTable {
 struct AdoptedTables: ~Copyable {
     private(set) var current: UnsafeMutablePointer<AdoptedTable>
     private var old: [UnsafeMutablePointer<AdoptedTable>] = []
+    private let areForNodes: Bool
 
-    init(_ table: RoutingTable) {
-        current = AdoptedTables.held(table)
+    init(_ table: RoutingTable, forNodes: Bool) {
+        areForNodes = forNodes
+        current = AdoptedTables.held(table, forNodes)
     }
 
     deinit {
@@ -45,7 +58,7 @@ struct AdoptedTables: ~Copyable {
 
     mutating func adopt(_ table: RoutingTable) {
         old.append(current)
-        current = AdoptedTables.held(table)
+        current = AdoptedTables.held(table, areForNodes)
         sweep()
     }
 
@@ -68,14 +81,14 @@ struct AdoptedTables: ~Copyable {
         }
     }
 
-    private static func held(_ table: RoutingTable) -> UnsafeMutablePointer<AdoptedTable> {
+    private static func held(_ table: RoutingTable, _ isForNodes: Bool) -> UnsafeMutablePointer<AdoptedTable> {
         let pointer = UnsafeMutablePointer<AdoptedTable>.allocate(capacity: 1)
-        pointer.initialize(to: AdoptedTable(table))
+        pointer.initialize(to: AdoptedTable(table, isForNodes: isForNodes))
         return pointer
     }
 
     private static func release(_ table: UnsafeMutablePointer<AdoptedTable>) {
-        table.pointee.table.release()
+        table.pointee.release()
         table.deinitialize(count: 1)
         table.deallocate()
     }

@@ -1,5 +1,6 @@
 import CLinux
 import Posix
+import VirtualIP
 
 /// How a worker entrusts connections at rest to the guard (`Custody`).
 ///

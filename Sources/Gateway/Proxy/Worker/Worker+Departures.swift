@@ -1,5 +1,6 @@
 import Glibc
 import Posix
+import VirtualIP
 
 /// Open connections that leave this worker, to go on elsewhere, and those that come so.
 extension Worker where E: ~Copyable {
@@ -82,14 +83,14 @@ extension Worker where E: ~Copyable {
         engine.detach(slot)
     }
 
-    mutating func forsake(_ addresses: Set<IPAddress>) {
+    mutating func abandon(_ addresses: Set<IPAddress>) {
         for index in clients.touchedSlots {
             let slot = Slot(index)
             // Streams are lost with their connections.
             guard clients[slot].pointee.isServed, !clients[slot].pointee.isStream,
                 let own = engine.localAddress(slot), addresses.contains(own.ip)
             else { continue }
-            RepairedSocket.forsake(engine.descriptor(slot))
+            RepairedSocket.abandon(engine.descriptor(slot))
             clientLost(slot)
         }
     }

@@ -32,6 +32,7 @@ extension Worker where E: ~Copyable {
             request.pointee.retryCost = .none
             report(.upstreamEnd(.unsent), request)
         case .racing: secondFailed(slot, nil)
+        case .nodeFetch: nodeFetchLost(slot)
         case .connecting, .connectingSecond, .mirroring, .asking, .idle, .resting, .carrying, .closed: break
         }
     }

@@ -22,7 +22,7 @@ extension Worker where E: ~Copyable {
         let choice = route.pointee.pick(clientHash: hash, random: &random, tried: TriedBackends(), now: now)
         guard let choice, let copy = copy(of: request.pointee.kept.bytes) else { return }
         let backend = route.pointee.backends[Int(choice)]
-        guard let upstream = try? dial(backend, route.pointee.timeouts.connect, for: request, introducing: false) else {
+        guard let upstream = try? dial(backend, route.pointee.timeouts.connect, for: request, after: .empty) else {
             return
         }
         mirrors += 1

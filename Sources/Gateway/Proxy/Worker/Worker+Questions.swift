@@ -20,7 +20,7 @@ extension Worker where E: ~Copyable {
         let count = forward.writeQuestion(
             head, of: bytes, fields, facts, access.statements, backend: backend.address, into: headBuffer)
         guard let count,
-            let slot = try? dial(backend, route.pointee.timeouts.connect, for: request, introducing: false)
+            let slot = try? dial(backend, route.pointee.timeouts.connect, for: request, after: .empty)
         else { return false }
         let upstream = upstreams[slot]
         upstream.pointee.state = .asking

@@ -102,7 +102,8 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private func cookie(_ request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
         let backend = request.pointee.attempt.backendIndex
-        guard backend != request.pointee.stickyBackend, backend >= 0, let sticky = request.pointee.route?.pointee.sticky
+        guard backend != request.pointee.stickyBackend, backend >= 0,
+            let sticky = request.pointee.route?.pointee.sticky, !isDesk
         else { return .empty }
         return sticky.line(backend)
     }

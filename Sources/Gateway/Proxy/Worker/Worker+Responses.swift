@@ -20,6 +20,7 @@ extension Worker where E: ~Copyable {
         case .idle, .resting: receivedWhileIdle(slot)
         case .mirroring: engine.receive(slot, limit: Scratch.headCapacity)
         case .asking: questionAnswered(slot, bytes)
+        case .nodeFetch: nodeFetchReceived(slot, bytes)
         case .connecting, .connectingSecond, .carrying, .closed: break
         }
     }

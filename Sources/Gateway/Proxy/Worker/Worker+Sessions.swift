@@ -169,6 +169,7 @@ extension Worker where E: ~Copyable {
             case .connectingSecond: secondFailed(waiting, nil)
             case .mirroring: closeUpstream(waiting)
             case .asking: endQuestion(waiting, .unverifiable)
+            case .nodeFetch: endNodeFetch(waiting, .absent)
             case .connecting, .serving, .idle, .resting, .racing, .carrying, .closed:
                 let request = requests[upstreams[waiting].pointee.request]
                 request.pointee.attempts -= 1

@@ -1,5 +1,6 @@
 import CLinux
 import Posix
+import VirtualIP
 
 /// How a worker tells other nodes of connections (`ConnectionSharing`).
 ///

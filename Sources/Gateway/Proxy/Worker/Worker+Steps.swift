@@ -59,12 +59,12 @@ extension Worker where E: ~Copyable {
         switch plan.pointee.answer?.pointee {
         case nil:
             if let cache = plan.pointee.cache { askCache(cache.pointee, head, request, bytes) }
-            return nil
+            return isDesk ? replyToNode(request) : nil
         case .given(let status, _): return .answered(.given(status))
         case .redirect(let status, let place):
             var output = answerLines
             output.write("Location: ")
-            place.writeAddress(RequestFacts(request.pointee.facts.bytes), to: &output)
+            if let facts = request.pointee.knownFacts { place.writeAddress(facts, to: &output) }
             output.write("\r\n")
             return keep(output, request, for: .redirected(status))
         }
@@ -119,7 +119,7 @@ extension Worker where E: ~Copyable {
         request.pointee.compression.apply(to: fields, count: count, of: source, into: &output)
         if plan.pointee.cache != nil { writeCacheStatus(request, to: &output) }
         if let facts {
-            if let rewrite = plan.pointee.rewrite {
+            if let rewrite = plan.pointee.rewrite, !isDesk {
                 rewrite.pointee.applyBack(
                     to: fields, count: count, of: source, facts, request.pointee.backend?.pointee.address,
                     into: &output)

@@ -31,10 +31,8 @@ extension Worker where E: ~Copyable {
         client.pointee.receivedBytes = 0
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         let head = tables.current.pointee.clients.head
-        guard
-            engine.carry(
-                slot, from: bytes, streams: options.limits.streamsPerConnection, headBytes: head.bytes, now: now)
-        else { return closeClient(slot, .reset) }
+        engine.carry(
+            slot, from: bytes, streams: options.limits.streamsPerConnection, headBytes: head.bytes, now: now)
     }
 
     /// Nothing more is served on a connection of HTTP/2.

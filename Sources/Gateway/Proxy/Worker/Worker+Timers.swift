@@ -40,6 +40,7 @@ extension Worker where E: ~Copyable {
         case .keepAlive: finishClient(slot, client)
         case .linger: closeClient(slot, .reset)
         case .write: writeTimeout(slot, client)
+        case .sign: signIsDue(client)
         }
     }
 
@@ -104,6 +105,7 @@ extension Worker where E: ~Copyable {
         upstream.pointee.timer = .none
         if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
         if upstream.pointee.state == .asking { return endQuestion(slot, .unverifiable) }
+        if upstream.pointee.state == .nodeFetch { return nodeFetchTimeout(slot) }
         if upstream.pointee.state == .carrying { return sessionTimeout(slot, timer) }
         switch timer {
         case .none, .silence: break

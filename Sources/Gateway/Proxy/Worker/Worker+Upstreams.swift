@@ -72,9 +72,10 @@ extension Worker where E: ~Copyable {
     }
 
     /// Begins to connect to a backend for a request; nil when there are as many connections as there may be.
+    /// - Parameter introduction: how the connection begins; nil: as the request's upstream wants it.
     mutating func dial(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>,
-        introducing: Bool = true
+        after introduction: UnsafeRawBufferPointer? = nil
     ) throws(SystemError) -> Slot? {
         if speaksHTTP2(backend, to: request) { return try dialStream(backend, timeout, for: request) }
         guard hasRoomForConnection, let upstream = upstreams.insert(UpstreamConnection(to: backend)) else { return nil }
@@ -87,7 +88,7 @@ extension Worker where E: ~Copyable {
         if let security = backend.security {
             engine.secure(
                 upstream, dialling: security.takeUnretainedValue(), at: backend.address,
-                after: introducing ? introduction(of: request) : .empty,
+                after: introduction ?? self.introduction(of: request),
                 resuming: pool.session(of: upstreams[upstream].pointee))
         }
         counters.pointee.upstreamConnects.increase()
@@ -120,10 +121,14 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func upstreamConnected(_ slot: Slot) {
-        if upstreams[slot].pointee.state == .carrying { return sessionConnected(slot) }
-        if upstreams[slot].pointee.state == .connectingSecond { return secondConnected(slot) }
-        if upstreams[slot].pointee.state == .mirroring { return mirrorConnected(slot) }
-        if upstreams[slot].pointee.state == .asking { return questionConnected(slot) }
+        switch upstreams[slot].pointee.state {
+        case .connecting, .serving, .idle, .resting, .racing, .closed: break
+        case .carrying: return sessionConnected(slot)
+        case .connectingSecond: return secondConnected(slot)
+        case .mirroring: return mirrorConnected(slot)
+        case .asking: return questionConnected(slot)
+        case .nodeFetch: return nodeFetchConnected(slot)
+        }
         let request = requests[upstreams[slot].pointee.request]
         guard introduce(request, to: slot) else { return failConnect(request, ENOBUFS) }
         serve(slot, request, isReused: false)
@@ -141,6 +146,7 @@ extension Worker where E: ~Copyable {
         let upstream = upstreams[slot]
         if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
         if upstream.pointee.state == .asking { return endQuestion(slot, .unverifiable) }
+        if upstream.pointee.state == .nodeFetch { return endNodeFetch(slot, .absent) }
         let request = requests[upstream.pointee.request]
         if let fault { tell(fault, upstream.pointee.address, request) }
         if upstream.pointee.state == .connectingSecond {
@@ -189,6 +195,7 @@ extension Worker where E: ~Copyable {
         case .idle, .resting: closeIdle(slot)
         case .mirroring: closeUpstream(slot)
         case .asking: endQuestion(slot, .unverifiable)
+        case .nodeFetch: nodeFetchLost(slot)
         case .carrying: sessionEnded(slot)
         case .serving:
             let request = requests[upstream.pointee.request]

@@ -13,6 +13,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// Where it counts for an upstream.
     let index: Int
     let options: ProxyOptions
+    /// It serves other nodes, and no clients.
+    let isDesk: Bool
     let admission: ClientAdmission
     /// Of `options.limiter`.
     let limits: LimitCounts
@@ -46,6 +48,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var streams = 0
     /// Copies of requests that are under way.
     var mirrors = 0
+    /// Questions to other nodes that are.
+    var nodeFetches = 0
     /// Where heads for backends are written; larger for a while when there are long ones.
     var headBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: BufferPool.smallCapacity, alignment: 64)
     /// For responses of our own.
@@ -87,6 +91,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         self.handle = handle
         self.peers = peers
         self.options = options
+        isDesk = options.desk != nil
         self.admission = admission
         self.limits = options.limiter.counts
         self.passwords = passwords
@@ -108,7 +113,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         pool = UpstreamPool(limit: limits.idlePerBackend)
         pool.adopt(table)
         streamPool.grow(to: table.runtimeIDBound)
-        tables = AdoptedTables(table)
+        tables = AdoptedTables(table, forNodes: options.desk != nil)
         now = .now()
         timers = TimerWheel(capacity: capacity, now: now)
         requestTimers = TimerWheel(capacity: clientPlaces, now: now)
@@ -146,7 +151,10 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             if request.pointee.cacheUse.hasCourse { courses[Int(index)].release() }
         }
         courses.deallocate()
-        for index in upstreams.touchedSlots { upstreams[Slot(index)].pointee.longHead.base?.deallocate() }
+        for index in upstreams.touchedSlots {
+            upstreams[Slot(index)].pointee.longHead.base?.deallocate()
+            upstreams[Slot(index)].pointee.nodeFetch?.release()
+        }
     }
 
     /// Of new requests.

@@ -1,4 +1,5 @@
 import Posix
+import VirtualIP
 
 /// What other threads ask of a worker.
 enum WorkerCommand: Sendable {
@@ -19,6 +20,8 @@ enum WorkerCommand: Sendable {
     case serve(WaitingLine.Waiter, UpstreamRuntime)
     /// What a request of this worker has waited for between two steps is there.
     case proceed(PausedRequest, PauseEnd)
+    /// Somebody who claims to be another node wants what the cache has, for clients of a listener.
+    case takeVisitor(Int32, listener: UInt64)
     /// Count the requests that are under way for clients that are to go on elsewhere.
     case announce(DepartingConnections)
     /// Let go of these clients' connections, as soon as no request is under way on them.
@@ -30,7 +33,7 @@ enum WorkerCommand: Sendable {
     /// Leave listeners and clients to another process of this machine; what it can not take may go on until the deadline.
     case handOver(DepartingConnections, until: Instant)
     /// Drop all connections to these addresses without a word: another node has gone on with them.
-    case forsake(Set<IPAddress>)
+    case abandon(Set<IPAddress>)
     /// Stop accepting, close idle connections, let requests finish, and end the thread when none is left or at the
     /// deadline.
     case drain(until: Instant)

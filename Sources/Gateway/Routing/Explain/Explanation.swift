@@ -76,7 +76,7 @@ struct Explanation {
             request.head, of: request.bytes, request.fields, .none, segments: plan.segments, client: client,
             isSecure: request.isSecure, trustedField: nil, areTextsWanted: true, into: factsRoom)
         guard count != nil else { return document.status = 431 }
-        let facts = RequestFacts(UnsafeRawBufferPointer(factsRoom))
+        var facts = RequestFacts(UnsafeRawBufferPointer(factsRoom))
         if let addresses = plan.addresses {
             let isServed = addresses.pointee.admit(client)
             note("addresses", "\(client) \(isServed ? "is served" : "is refused")")
@@ -88,7 +88,8 @@ struct Explanation {
         var consumer: UnsafePointer<KnownConsumer>?
         if let access = plan.access?.pointee {
             consumer = authenticate(request, access, route)
-            guard consumer != nil else { return }
+            guard let consumer else { return }
+            facts.consumer = consumer.pointee.name
         }
         for limit in limits where limit.subject != .address { note(limit) }
         if let answer = plan.answer { return note(answer.pointee, facts) }

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Synchronization
+import VirtualIP
 
 /// Services of a node that agrees with itself, and records what it was asked for.
 final class FakeNode: Sendable {

@@ -1,6 +1,7 @@
 import Gateway
 import Posix
 import Testing
+import VirtualIP
 
 @Suite struct NodeReportTests {
     private let report = Sample.report(

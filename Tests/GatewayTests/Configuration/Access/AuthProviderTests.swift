@@ -74,6 +74,10 @@ import Testing
             "{ name: 'a', type: 'forward', upstream: 'a', signIn: '//{host}' }", "[]",
             "authProviders[0].signIn: has no host"
         ),
+        (
+            "{ name: 'a', type: 'forward', upstream: 'a', signIn: '/in?as={consumer}' }", "[]",
+            "authProviders[0].signIn: has {consumer}, but clients are sent there before anybody knows who they are"
+        ),
         ("", "['sso']", "routes[0].auth[0]: there is no auth provider \"sso\"; define it"),
     ])
     func mistakesAreNamed(providers: String, auth: String, expected: String) {

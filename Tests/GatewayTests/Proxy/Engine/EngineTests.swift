@@ -3,6 +3,7 @@ import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// What every engine has to do, on each of them.
 @Suite struct EngineTests {

@@ -3,6 +3,7 @@ import Gateway
 import Glibc
 import Posix
 import Testing
+import VirtualIP
 
 /// An engine for tests, whichever it is, with completions turned into comparable values.
 class EngineBench {

@@ -28,7 +28,7 @@ final class TestGateway {
     init(
         _ configuration: GatewayConfiguration, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
         secrets: TestSecrets? = TestSecrets.forAll, securities: BackendSecurities = .none,
-        takesHTTP2: Bool = false, isUsable: (BackendKey) -> Bool = { _ in true }
+        listener name: String = "", takesHTTP2: Bool = false, isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         self.secrets = secrets
         registry = RuntimeRegistry(firstStep: 0, workers: options.workers)
@@ -40,9 +40,9 @@ final class TestGateway {
             var plan = ListenerTermsPlan()
             plan.set(try secrets.terms(), port: 0)
             pool.setTerms(plan)
-        } else if takesHTTP2 {
+        } else if takesHTTP2 || !name.isEmpty {
             var plan = ListenerTermsPlan()
-            plan.set(ListenerTerms(takesHTTP2: true), port: 0)
+            plan.set(ListenerTerms(name: name, takesHTTP2: takesHTTP2), port: 0)
             pool.setTerms(plan)
         }
         (listener, address) = try pool.addListener(SocketAddress("127.0.0.1:0")!)
@@ -66,14 +66,15 @@ final class TestGateway {
 
     func publish(
         _ configuration: GatewayConfiguration, securities: BackendSecurities = .none,
-        consumers: ConsumerDirectory = .none, isUsable: (BackendKey) -> Bool = { _ in true }
+        consumers: ConsumerDirectory = .none, cacheNodes: CacheNodes = .none,
+        isUsable: (BackendKey) -> Bool = { _ in true }
     ) {
         generation += 1
         pool.publish(
             RoutingTable(
                 configuration, generation: generation, registry: &registry,
                 oldestAdopted: pool.oldestAdoptedGeneration, securities: securities, consumers: consumers,
-                isUsable: isUsable))
+                cacheNodes: cacheNodes, isUsable: isUsable))
     }
 
     /// What backends are told.

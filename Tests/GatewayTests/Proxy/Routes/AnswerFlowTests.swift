@@ -32,7 +32,7 @@ import Testing
     @Test(arguments: [
         ("{path}", "//evil.test/x", "/evil.test/x"), ("/{path}", "/evil.test", "/evil.test"),
         ("/{path}", "//evil.test", "/evil.test"), ("{rest}", "/old//evil.test", "/evil.test"), ("{rest}", "/old", "/"),
-        ("/x{path}", "//a", "/x//a"),
+        ("/x{path}", "//a", "/x//a"), ("/{consumer}{path}", "//evil.test", "/evil.test"),
     ])
     func noRequestChoosesAnotherHost(to: String, target: String, location: String) throws {
         let response = try redirect(to, path: to.contains("rest") ? "/old" : "/").ask(target)

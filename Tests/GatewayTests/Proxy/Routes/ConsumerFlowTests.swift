@@ -48,6 +48,34 @@ import Testing
         }
     }
 
+    /// Redirects, bodies and fields come after the authentication; who is refused has no name yet.
+    @Test func textsNameWhoAsks() throws {
+        let backend = try TestBackend(named: "one")
+        let line = HeaderEdits(set: [.line("X-Who", "<{consumer}>")])
+        let behavior = RouteBehavior(
+            requestHeaders: line, responseHeaders: line,
+            errors: [ErrorPage(statuses: 400...499, body: .of("Not you, {consumer}."))], auth: [.key],
+            consumers: ["mobile"])
+        var configuration = TestGateway.configuration([backend.address])
+        let actions: [(String, RouteAction)] = [
+            ("/", .upstream("main")), ("/me", .redirect(RouteRedirect(to: .of("/users/{consumer}{rest}")))),
+            ("/name", .respond(RouteResponse(body: .of("I am {consumer}")))),
+        ]
+        configuration.routes = actions.map { Route(paths: [$0], action: $1, behavior: behavior) }
+        let gateway = try TestGateway(configuration)
+        gateway.publish(configuration, consumers: ConsumerDirectory(directory()))
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        let client = try gateway.connect()
+        let fields = "apikey: \(keys.mobile.text)\r\n"
+        #expect(try client.get("/", fields: fields)["X-Who"] == "<mobile>")
+        #expect(backend.requests.last?["X-Who"] == "<mobile>")
+        #expect(try client.get("/me/a", fields: fields)["Location"] == "/users/mobile/a")
+        #expect(try client.get("/name", fields: fields).text == "I am mobile")
+        let stranger = try client.get("/")
+        #expect(stranger.status == 401 && stranger["X-Who"] == "<>" && stranger.text == "Not you, .")
+        #expect(try client.get("/", fields: "apikey: \(keys.web.text)\r\n").text == "Not you, web.")
+    }
+
     private func basic(_ pair: String) -> String {
         "Authorization: basic \(Base64.standard.encode(Array(pair.utf8)))\r\n"
     }

@@ -1,0 +1,132 @@
+/// Reads what `BinaryWriter` wrote; any other bytes give a `DecodingFault`, never a trap or a huge allocation.
+package struct BinaryReader {
+    @usableFromInline let bytes: [UInt8]
+    /// Where the next read begins, counted from the start of the array.
+    package internal(set) var offset: Int
+    private let end: Int
+    /// Of the program that wrote the bytes, as far as their version tells.
+    package var level = FeatureLevel.released
+
+    /// Reads `range` of `bytes`, all of them without one.
+    package init(_ bytes: [UInt8], in range: Range<Int>? = nil) {
+        self.bytes = bytes
+        offset = range?.lowerBound ?? 0
+        end = range?.upperBound ?? bytes.count
+        precondition(offset >= 0 && end <= bytes.count, "the range lies within the bytes")
+    }
+
+    package var remaining: Int { end - offset }
+    package var isAtEnd: Bool { remaining == 0 }
+
+    /// Where so many bytes begin, which are read with that.
+    @usableFromInline
+    mutating func take(_ count: Int) throws(DecodingFault) -> Int {
+        guard count <= remaining else { throw .truncated(offset: end) }
+        defer { offset += count }
+        return offset
+    }
+
+    @inlinable
+    package mutating func read<Number: FixedWidthInteger>(
+        _: Number.Type = Number.self
+    ) throws(DecodingFault) -> Number {
+        let start = try take(MemoryLayout<Number>.size)
+        return bytes.withUnsafeBytes {
+            Number(littleEndian: $0.loadUnaligned(fromByteOffset: start, as: Number.self))
+        }
+    }
+
+    /// A number up to `limit`, which `what` names in faults.
+    package mutating func read(upTo limit: UInt64, _ what: String) throws(DecodingFault) -> UInt64 {
+        let start = offset
+        let value = try read(UInt64.self)
+        guard value <= limit else { throw .unexpected(at: start, expected: "\(what) up to \(limit)") }
+        return value
+    }
+
+    package mutating func readFlag(_ what: String) throws(DecodingFault) -> Bool {
+        let value = try read(UInt8.self)
+        guard value <= 1 else { throw .invalid(what: what, offset: offset - 1) }
+        return value == 1
+    }
+
+    @inlinable
+    package mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(DecodingFault) -> Value {
+        try Value(from: &self)
+    }
+
+    /// `what` names the text in faults; `limit` is in bytes.
+    package mutating func readText(_ what: String, limit: Int) throws(DecodingFault) -> String {
+        let count = try readCount(what, limit: limit)
+        let start = offset
+        guard let text = String(validating: bytes[start..<start + count], as: UTF8.self) else {
+            throw .invalid(what: what, offset: start)
+        }
+        offset += count
+        return text
+    }
+
+    /// `what` names the bytes in faults.
+    package mutating func readBytes(_ what: String, limit: Int) throws(DecodingFault) -> [UInt8] {
+        try readRaw(try readCount(what, limit: limit))
+    }
+
+    package mutating func readRaw(_ count: Int) throws(DecodingFault) -> [UInt8] {
+        let start = try take(count)
+        return Array(bytes[start..<start + count])
+    }
+
+    /// `limit` is in elements.
+    @inlinable
+    package mutating func readList<Element>(
+        _ what: String, limit: Int, _ element: (inout BinaryReader) throws(DecodingFault) -> Element
+    ) throws(DecodingFault) -> [Element] {
+        let count = try readCount(what, limit: limit)
+        var list: [Element] = []
+        for _ in 0..<count { list.append(try element(&self)) }
+        return list
+    }
+
+    @inlinable
+    package mutating func readList<Element: BinaryCodable>(
+        of _: Element.Type = Element.self, _ what: String, limit: Int
+    ) throws(DecodingFault) -> [Element] {
+        try readList(what, limit: limit, Element.init(from:))
+    }
+
+    @inlinable
+    package mutating func readOptional<Value: BinaryCodable>(
+        of _: Value.Type = Value.self, _ what: String
+    ) throws(DecodingFault) -> Value? {
+        try readFlag(what) ? try read(Value.self) : nil
+    }
+
+    package mutating func readWord<Word: RawRepresentable<String>>(
+        of _: Word.Type = Word.self, _ what: String
+    ) throws(DecodingFault) -> Word {
+        let start = offset
+        guard let word = Word(rawValue: try readText(what, limit: 64)) else {
+            throw .invalid(what: what, offset: start)
+        }
+        return word
+    }
+
+    package mutating func expectVersion(_ version: UInt8) throws(DecodingFault) {
+        let found = try read(UInt8.self)
+        guard found == version else { throw .unknownVersion(found) }
+    }
+
+    package func finish() throws(DecodingFault) {
+        guard isAtEnd else { throw .trailingBytes(offset: offset) }
+    }
+
+    /// A length that both the limit and the rest of the bytes allow: an element takes at least one byte.
+    @usableFromInline
+    mutating func readCount(_ what: String, limit: Int) throws(DecodingFault) -> Int {
+        let start = offset
+        let count = Int(try read(UInt32.self))
+        guard count <= limit else { throw .tooLong(what: what, limit: limit, offset: start) }
+        guard count <= remaining else { throw .truncated(offset: end) }
+        return count
+    }
+}

@@ -83,7 +83,7 @@ extension FrameReader {
             carrier.pointee.sendWindow = window
         } else if let channel = carrier.pointee.store.pointee.stream(head.stream, on: carrier) {
             let (window, isOverflow) = channel.pointee.sendWindow.addingReportingOverflow(count)
-            if isOverflow { return StreamEnds.abort(channel, .flowControlError) }
+            if isOverflow { return StreamEnds.refuse(channel, .flowControlError) }
             channel.pointee.sendWindow = window
         }
         if carrier.pointee.firstWaiting != nil { carrier.pointee.store.pointee.markDirty(carrier) }

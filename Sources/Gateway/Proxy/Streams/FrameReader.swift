@@ -117,7 +117,7 @@ enum FrameReader {
         guard carrier.pointee.window.receive(head.length) else { throw .flowControlError }
         if let channel = carrier.pointee.store.pointee.stream(head.stream, on: carrier) {
             if channel.pointee.flags.contains(.inputEnded) { throw .streamClosed }
-            if !channel.pointee.window.receive(head.length) { StreamEnds.abort(channel, .flowControlError) }
+            if !channel.pointee.window.receive(head.length) { StreamEnds.refuse(channel, .flowControlError) }
             if padding > 0 { StreamEnds.use(padding, of: channel) }
         } else if padding > 0 {
             StreamEnds.useConnection(padding, carrier)

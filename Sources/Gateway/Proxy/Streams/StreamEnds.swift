@@ -33,14 +33,14 @@ enum StreamEnds {
         if channel.pointee.flags.contains(.endSent) { end(channel, .none) }
     }
 
-    /// The peer has broken the rules of messages, RFC 9113 section 8.1.1.
-    static func refuse(_ channel: UnsafeMutablePointer<StreamChannel>) {
+    /// The peer has broken a rule on one stream. That counts, or it could cancel requests without end by making this side reset them.
+    static func refuse(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError = .protocolError) {
         note(.malformed, channel.pointee.carrier)
-        abort(channel, .protocolError)
+        abort(channel, reason)
     }
 
     /// Has nothing more sent or received on a stream, which is told as lost unless its worker was done with it.
-    static func abort(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
+    private static func abort(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
         FrameWriter.write(
             .reset, on: channel.pointee.id, UInt64(reason.rawValue), bytes: 4, to: channel.pointee.carrier)
         end(channel, reason)

@@ -119,6 +119,18 @@ import Testing
         #expect(try client.response(1).status == 414)
     }
 
+    /// CVE-2025-8671: the client sends no reset of its own.
+    @Test func provokedResetsEndTheConnection() throws {
+        let gateway = try TestGateway([], takesHTTP2: true)
+        let client = try FrameWire(gateway)
+        let flood = stride(from: UInt32(1), to: 4000, by: 2).flatMap { stream in
+            Frame(.headers, flags: FrameWire.endHeaders, stream: stream, FrameWire.block(FrameWire.post())).bytes
+                + Frame(.windowUpdate, stream: stream, Frame.number(0x7fff_ffff)).bytes
+        }
+        try? client.wire.send(flood)
+        #expect(gateway.wait { gateway.pool.statistics.floods[.malformed] == 1 })
+    }
+
     @Test func listenerWithoutItSpeaksHTTP1() throws {
         let gateway = try TestGateway([], secrets: nil)
         let wire = try Wire(to: gateway.address)

@@ -3,7 +3,7 @@ import Posix
 extension Schema where Value == RetryPolicy {
     /// The `retryPolicy` object of an upstream.
     static let retryPolicy = object(
-        statuses, tryTimeout,
+        statuses, callStatuses, tryTimeout,
         pause(
             "backoff", upTo: .seconds(10), default: Value.standard.backoff,
             "Maximum delay before the second retry. The first retry is immediate. Delays are random (jitter)."),
@@ -23,11 +23,12 @@ extension Schema where Value == RetryPolicy {
         pause(
             "waitForBackend", upTo: .seconds(60), default: Value.standard.waitForBackend,
             "Time that a request waits if no backend is reachable. Applies to the first 5 s of an outage. \"0s\": fail "
-                + "all."
+                + "at once."
         ).since(.second),
-        make: { statuses, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
+        make: { statuses, calls, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
             RetryPolicy(
-                statuses: statuses, tryTimeout: tryTimeout, backoff: backoff, maximumBackoff: maximumBackoff,
+                statuses: statuses, callStatuses: calls, tryTimeout: tryTimeout, backoff: backoff,
+                maximumBackoff: maximumBackoff,
                 budget: RetryBudget.Terms(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
                 waitForBackend: waitForBackend)
         }
@@ -39,6 +40,13 @@ extension Schema where Value == RetryPolicy {
         .optional(
             "statuses", .failureStatuses, default: Value.standard.statuses,
             "Status codes that trigger a retry on another backend. Only for idempotent requests.")
+    }
+
+    private static var callStatuses: Field<CallStatusSet> {
+        .optional(
+            "grpcStatuses", .callStatuses, default: Value.standard.callStatuses,
+            "gRPC statuses that trigger a retry on another backend, if the backend has sent nothing else."
+        ).since(.second)
     }
 
     private static var tryTimeout: Field<Nanoseconds?> {
@@ -141,5 +149,13 @@ extension Schema where Value == StatusSet {
     static var failureStatuses: Schema {
         Schema<[Int]>.array(of: .integer(StatusSet.range).distinct(), count: 0...16).map(
             write: { "\($0.statuses)" }, { StatusSet($0) })
+    }
+}
+
+extension Schema where Value == CallStatusSet {
+    static var callStatuses: Schema {
+        let member = Schema<Value.Member>.choice.distinct(by: \.rawValue)
+        return Schema<[Value.Member]>.array(of: member, count: 0...Value.Member.allCases.count).map(
+            write: { "\($0.members.map(\.rawValue))" }, { CallStatusSet($0) })
     }
 }

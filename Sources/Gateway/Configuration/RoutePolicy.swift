@@ -23,6 +23,7 @@ package struct RoutePolicy: Hashable, Sendable {
     /// As in `RetryPolicy`, whose budget protects the backends and so is the upstream's.
     package struct Retries: Hashable, Sendable {
         package var statuses: StatusSet?
+        package var callStatuses: CallStatusSet?
         package var tryTimeout: Nanoseconds?
         package var backoff: Nanoseconds?
         package var maximumBackoff: Nanoseconds?
@@ -30,10 +31,12 @@ package struct RoutePolicy: Hashable, Sendable {
         package var waitForBackend: Nanoseconds?
 
         package init(
-            statuses: StatusSet? = nil, tryTimeout: Nanoseconds? = nil, backoff: Nanoseconds? = nil,
-            maximumBackoff: Nanoseconds? = nil, hedgeDelay: Nanoseconds? = nil, waitForBackend: Nanoseconds? = nil
+            statuses: StatusSet? = nil, callStatuses: CallStatusSet? = nil, tryTimeout: Nanoseconds? = nil,
+            backoff: Nanoseconds? = nil, maximumBackoff: Nanoseconds? = nil, hedgeDelay: Nanoseconds? = nil,
+            waitForBackend: Nanoseconds? = nil
         ) {
             self.statuses = statuses
+            self.callStatuses = callStatuses
             self.tryTimeout = tryTimeout
             self.backoff = backoff
             self.maximumBackoff = maximumBackoff
@@ -68,7 +71,8 @@ extension RetryPolicy {
     /// The same of retries.
     func overridden(by route: RoutePolicy.Retries) -> RetryPolicy {
         RetryPolicy(
-            statuses: route.statuses ?? statuses, tryTimeout: route.tryTimeout ?? tryTimeout,
+            statuses: route.statuses ?? statuses, callStatuses: route.callStatuses ?? callStatuses,
+            tryTimeout: route.tryTimeout ?? tryTimeout,
             backoff: route.backoff ?? backoff, maximumBackoff: route.maximumBackoff ?? maximumBackoff, budget: budget,
             hedgeDelay: route.hedgeDelay ?? hedgeDelay, waitForBackend: route.waitForBackend ?? waitForBackend)
     }

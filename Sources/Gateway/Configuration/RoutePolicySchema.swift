@@ -18,6 +18,7 @@ extension Schema where Value == RoutePolicy.Retries {
     /// The `retryPolicy` object of a route.
     static let routeRetryPolicy = object(
         .optional("statuses", Schema<StatusSet>.failureStatuses, same),
+        .optional("grpcStatuses", Schema<CallStatusSet>.callStatuses, same).since(.second),
         pause("tryTimeout", from: .milliseconds(10), to: .seconds(3600)),
         pause("backoff", from: .zero, to: .seconds(10)),
         pause("maximumBackoff", from: .zero, to: .seconds(60)),

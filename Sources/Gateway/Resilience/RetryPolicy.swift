@@ -5,6 +5,8 @@ import Posix
 package struct RetryPolicy: Hashable, Sendable {
     /// Responses that are not passed on while another backend may do better. Only of idempotent requests.
     package var statuses: StatusSet
+    /// The same of gRPC calls that end before their first message. The operator knows that they may be repeated.
+    package var callStatuses: CallStatusSet
     /// For the head of the response to one attempt, while further ones are left; nil: as long as the upstream's `response`.
     package var tryTimeout: Nanoseconds?
     /// The longest pause before the second retry; it doubles with each further one, up to `maximumBackoff`.
@@ -17,12 +19,14 @@ package struct RetryPolicy: Hashable, Sendable {
     package var waitForBackend: Nanoseconds
 
     package init(
-        statuses: StatusSet = [502, 503, 504], tryTimeout: Nanoseconds? = nil,
+        statuses: StatusSet = [502, 503, 504], callStatuses: CallStatusSet = CallStatusSet(),
+        tryTimeout: Nanoseconds? = nil,
         backoff: Nanoseconds = .milliseconds(25), maximumBackoff: Nanoseconds = .milliseconds(250),
         budget: RetryBudget.Terms = RetryBudget.Terms(), hedgeDelay: Nanoseconds? = nil,
         waitForBackend: Nanoseconds = .seconds(1)
     ) {
         self.statuses = statuses
+        self.callStatuses = callStatuses
         self.tryTimeout = tryTimeout
         self.backoff = backoff
         self.maximumBackoff = maximumBackoff

@@ -85,6 +85,7 @@ private struct ExchangeWalk {
         if isKept { events.append(.requestNotKept) }
         if upstream != .none { events.append(.timeout(.total)) }
         if exchange.mayTryAgain { events.append(.tryAgain(.backendRefused(503))) }
+        if exchange.canTryAgain { events.append(.declined) }
         let delivery = Delivery.allCases[random.below(Delivery.allCases.count)]
         switch upstream {
         case .none: return events
@@ -113,7 +114,7 @@ private struct ExchangeWalk {
         case .requestNotKept: isKept = false
         case .clientEnd: clientEnded = true
         case .upstreamEnd: upstreamEnded = true
-        case .tryAgain: replied = false
+        case .tryAgain, .declined: replied = false
         case .responseStarted, .response: replied = true
         case .connected: upstream = .serving
         case .invalidRequest, .requestBody, .clientLost, .unroutable, .answered, .stored, .unavailable, .connectFailed,
@@ -172,7 +173,8 @@ extension ExchangeEvent {
     /// The attempt that ended with it.
     fileprivate var mayHaveBeenSeen: Bool {
         switch self {
-        case .tryAgain, .upstreamEnd(.possible), .upstreamLost(.possible), .upstreamLost(.unacknowledged): true
+        case .tryAgain, .declined, .upstreamEnd(.possible), .upstreamLost(.possible), .upstreamLost(.unacknowledged):
+            true
         default: false
         }
     }

@@ -16,7 +16,7 @@ extension Exchange {
     }
 
     mutating func tryAgain(_ failure: ExchangeAnswer) -> ExchangeActions {
-        precondition(mayTryAgain, "a request that may be sent again")
+        precondition(canTryAgain, "a request that can be sent again")
         answer = failure
         replied = false
         isRetried = true

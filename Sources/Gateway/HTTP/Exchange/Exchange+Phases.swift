@@ -28,7 +28,7 @@ extension Exchange {
         case .invalidRequest, .requestNotKept, .clientEnd, .clientLost, .timeout(.request), .timeout(.clientWrite),
             .timeout(.total):
             return beforeReply(event)
-        case .responseStarted, .response, .invalidResponse, .tryAgain, .responseBody, .responseEnd, .timeout:
+        case .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody, .responseEnd, .timeout:
             preconditionFailure("\(event) while connecting")
         }
     }
@@ -52,7 +52,10 @@ extension Exchange {
         case .upstreamLost(let delivery):
             return retryOrFail(.backendLost, wasSeen: wasSeen(delivery, byReset: true))
         case .tryAgain(let failure):
+            precondition(mayTryAgain, "a request that may be sent again")
             return tryAgain(failure)
+        case .declined:
+            return tryAgain(.backendRefused(503))
         case .answered(let answer):
             return fail(answer)
         case .timeout(.responseHead):
@@ -83,7 +86,8 @@ extension Exchange {
         case .timeout(.total):
             return fail(.totalTimeout)
         case .requestBody, .requestEnd, .unroutable, .answered, .stored, .unavailable, .connected, .connectFailed,
-            .responseStarted, .response, .invalidResponse, .tryAgain, .responseBody, .responseEnd, .upstreamEnd,
+            .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody, .responseEnd,
+            .upstreamEnd,
             .upstreamLost, .timeout:
             preconditionFailure("\(event) is not one of the client's side")
         }
@@ -113,7 +117,7 @@ extension Exchange {
         case .requestNotKept:
             return []
         case .unroutable, .answered, .stored, .unavailable, .connected, .connectFailed, .responseStarted, .response,
-            .tryAgain, .timeout:
+            .tryAgain, .declined, .timeout:
             preconditionFailure("\(event) while replying")
         }
     }
@@ -134,7 +138,8 @@ extension Exchange {
         case .requestNotKept:
             return []
         case .invalidRequest, .requestBody, .requestEnd, .unroutable, .answered, .stored, .unavailable, .connected,
-            .connectFailed, .responseStarted, .response, .invalidResponse, .tryAgain, .responseBody, .responseEnd,
+            .connectFailed, .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody,
+            .responseEnd,
             .timeout:
             preconditionFailure("\(event) in a tunnel")
         }

@@ -67,11 +67,13 @@ package struct Exchange: Sendable {
     package var isTunnel: Bool { phase == .tunnel }
     package var isOver: Bool { phase == .over }
 
-    /// Whether the request may be sent again after what came of it so far: the client has been told nothing of it.
-    package var mayTryAgain: Bool {
-        phase == .awaiting && interimResponses == 0 && requestKept && request.method.isIdempotent
-            && repetitions < Exchange.maximumRepetitions
+    /// Whether the request can be sent again after what came of it so far: the client has been told nothing of it.
+    package var canTryAgain: Bool {
+        phase == .awaiting && interimResponses == 0 && requestKept && repetitions < Exchange.maximumRepetitions
     }
+
+    /// And it does no harm if a backend has carried it out already.
+    package var mayTryAgain: Bool { canTryAgain && request.method.isIdempotent }
 
     /// Takes one event. Traps on events that can not occur in the present phase: those are errors of the caller,
     /// never of a client or backend.

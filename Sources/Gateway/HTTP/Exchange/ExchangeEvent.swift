@@ -50,6 +50,8 @@ package enum ExchangeEvent: Sendable {
     /// The worker takes what came of this attempt, or that nothing came, for a failure that another backend may spare
     /// the client. Only when `mayTryAgain`, and with another backend at hand.
     case tryAgain(ExchangeAnswer)
+    /// The same after an answer which means that the request may be repeated, whatever its method. Only when `canTryAgain`.
+    case declined
 
     // From elsewhere.
 

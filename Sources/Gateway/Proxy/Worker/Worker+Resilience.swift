@@ -49,12 +49,15 @@ extension Worker where E: ~Copyable {
     /// Gives the attempt up in favour of another backend, if there is one and the budget has room.
     private mutating func tryAgain(after failure: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>) -> Bool {
         if secondStandsIn(request) { return true }
-        guard request.pointee.exchange.mayTryAgain, let route = request.pointee.route,
-            request.pointee.attempts <= route.pointee.retries,
+        return request.pointee.exchange.mayTryAgain && leaveBackend(.tryAgain(failure), request)
+    }
+
+    private mutating func leaveBackend(_ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>) -> Bool {
+        guard let route = request.pointee.route, request.pointee.attempts <= route.pointee.retries,
             route.pointee.hasAlternative(to: request.pointee.attempt.backendIndex, request.pointee.tried, now),
             takeRetry(request, route)
         else { return false }
-        failAttempt(.tryAgain(failure), request, cost: .paid)
+        failAttempt(event, request, cost: .paid)
         return true
     }
 
@@ -81,6 +84,17 @@ extension Worker where E: ~Copyable {
         if EjectionPolicy.isFailure(status: status) { noteFailure(.status(status), of: request) }
         guard let route = request.pointee.route, route.pointee.retry.statuses.contains(status) else { return false }
         return tryAgain(after: .backendRefused(status), request)
+    }
+
+    /// The same of a gRPC call, by its status.
+    @inline(never)
+    mutating func isRejected(
+        call head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
+    ) -> Bool {
+        guard let status = CallStatus(head, of: source, fields),
+            request.pointee.route?.pointee.retry.callStatuses.contains(status) == true
+        else { return false }
+        return secondStandsIn(request) || request.pointee.exchange.canTryAgain && leaveBackend(.declined, request)
     }
 
     mutating func refuseResponse(_ fault: HTTPFault, _ request: UnsafeMutablePointer<Request>) {

@@ -44,6 +44,7 @@ extension Worker where E: ~Copyable {
                 upstream.pointee.parse = ParseProgress()
                 upstream.pointee.hasReplied = true
                 if isRejected(head.traits, request) { return }
+                if request.pointee.isCall, isRejected(call: head, source, request) { return }
                 if request.pointee.cacheUse == .stale, standsIn(for: head, slot, upstream, source, request) { return }
                 if let plan = request.pointee.plan, plan.pointee.features.contains(.errorPages),
                     plan.pointee.errorPages?.pointee.replaceBackends(answer: head.traits.status) == true

@@ -1,13 +1,25 @@
-/// The status of a gRPC call that the gateway itself answers, with its number in gRPC.
+/// A status of a gRPC call that the gateway gives or acts on, with its number in gRPC.
 enum CallStatus: UInt8 {
+    case cancelled = 1
     case unknown = 2
     case deadlineExceeded = 4
     case permissionDenied = 7
     case resourceExhausted = 8
+    case aborted = 10
     case unimplemented = 12
     case internalError = 13
     case unavailable = 14
     case unauthenticated = 16
+
+    /// Of a call that a backend ends with its first head ("trailers-only"); nil for all other answers.
+    init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
+        guard head.traits.status == 200, head.traits.framing.isEmpty,
+            let index = (0..<head.fieldCount).first(where: { source.equals(fields[$0].name, "grpc-status") })
+        else { return nil }
+        let digits = source[fields[index].value.range]
+        guard digits.count <= 2, digits.allSatisfy({ $0 &- 0x30 < 10 }) else { return nil }
+        self.init(rawValue: digits.reduce(0) { $0 * 10 + ($1 - 0x30) })
+    }
 
     /// As gRPC's clients read statuses of HTTP, but for two, for which that is a status after which they ask again at once: 429,
     /// and the end of the time that the request may take in all.

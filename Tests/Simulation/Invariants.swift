@@ -55,6 +55,7 @@ struct Invariants {
         node.lease = core.lease
         node.membership = core.membership
         checkLeases(nodes, at: time)
+        if let broken = core.brokenInvariant { fail("\(core.id): \(broken)") }
     }
 
     private mutating func checkMonotonic(_ position: Int, _ core: Raft) {
@@ -62,7 +63,6 @@ struct Invariants {
         if core.term < before.term { fail("\(core.id): term fell from \(before.term) to \(core.term)") }
         if core.commit < before.commit { fail("\(core.id): commit fell from \(before.commit) to \(core.commit)") }
         if core.applied < before.applied { fail("\(core.id): applied fell to \(core.applied)") }
-        if core.applied > core.commit { fail("\(core.id): applied \(core.applied), not committed") }
         reached[position] = Reached(term: core.term, commit: core.commit, applied: core.applied)
     }
 

@@ -14,16 +14,20 @@ package struct Raft: Hashable, Sendable {
     /// The latest instant that the core was told.
     var now: Instant
 
+    /// Its term is never below that of an entry in the log.
     package internal(set) var hardState: HardState
     var log: RaftLog
     var writes: WriteTracker
+    /// `log.base` ≤ `applied` ≤ `handedOut` ≤ `commit` ≤ `log.last`, and none of the three ever falls.
     package internal(set) var commit: LogIndex
     /// Handed out to be applied through here, and applied through here.
     var handedOut: LogIndex
     package internal(set) var applied: LogIndex
 
+    /// This node exactly while it has `leadership`.
     var leader: NodeID?
     var following: Following
+    /// At most one of the two is there. Who asks for votes, or leads, has voted for itself.
     var campaign: Campaign?
     var leadership: Leadership?
     /// When a voter that is not a leader campaigns.
@@ -179,8 +183,21 @@ package struct Raft: Hashable, Sendable {
         handedOut = through
         // What came since may have gone beyond it.
         if let snapshot = output.restore, snapshot.index <= commit || leadership != nil { output.restore = nil }
+        assert(brokenInvariant == nil, "\(brokenInvariant ?? "")")
         defer { output = Ready() }
         return output
+    }
+
+    /// Of those that stand at the fields. Debug builds assert them, and the simulator checks them after each event.
+    package var brokenInvariant: StaticString? {
+        if term < log.last.term { return "an entry of a later term" }
+        if applied < log.base.index { return "compacted what is not applied" }
+        if applied > handedOut || handedOut > commit { return "applied what is not committed" }
+        if commit > log.last.index { return "committed what is not in the log" }
+        if (leader == id) != (leadership != nil) { return "leads, or not" }
+        if leadership != nil, campaign != nil { return "campaigns while it leads" }
+        if role == .leader || role == .candidate, hardState.vote != id { return "has not voted for itself" }
+        return nil
     }
 
     mutating func advanceClock(to now: Instant) { self.now = max(self.now, now) }

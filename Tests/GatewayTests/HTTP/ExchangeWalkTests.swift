@@ -124,6 +124,7 @@ private struct ExchangeWalk {
     }
 
     private mutating func brokenRule(_ event: ExchangeEvent, _ actions: ExchangeActions) -> String? {
+        if let broken = exchange.brokenInvariant { return "\(broken)" }
         if actions.contains(.keepUpstream), actions.contains(.discardUpstream) { return "kept and discarded" }
         if actions.contains(.keepUpstream) {
             guard case .responseEnd(isClean: true) = event, !hasBody else { return "kept an unclean connection" }

@@ -49,6 +49,7 @@ extension Exchange {
     /// An answer that was kept takes the place of the failure that has just been decided on. Nothing was sent yet.
     mutating func standIn() {
         failure = nil
+        replied = true
         phase = .replying
     }
 

@@ -27,15 +27,15 @@ package struct Exchange: Sendable {
     var phase = Phase.connecting
     /// Plain GET where its head could not be read.
     package let request: RequestTraits
-    /// All of the request was taken from the client.
+    /// All of the request was taken from the client. Always so in a tunnel.
     package internal(set) var requestEnded: Bool
     /// The whole request as sent so far is still there to be sent again.
     var requestKept = true
-    /// A byte of a response came.
+    /// A byte of a response came: never while connecting, always once the client has a head.
     var replied = false
     /// The present attempt is not the first.
     package internal(set) var isRetried = false
-    /// Of attempts that a backend may have seen.
+    /// Of attempts that a backend may have seen; at most `maximumRepetitions`.
     var repetitions: UInt8 = 0
     package internal(set) var interimResponses: UInt8 = 0
     var responsePersists = false
@@ -48,7 +48,7 @@ package struct Exchange: Sendable {
     /// Why the latest attempt failed; what to say on `respond`.
     package internal(set) var answer = ExchangeAnswer.noBackend
 
-    /// Why the client gets no complete response of a backend; nil as long as it may.
+    /// Why the client gets no complete response of a backend; nil until the request is over.
     package internal(set) var failure: ExchangeAnswer?
 
     /// Begins with a request for which a backend is to be picked and connected.
@@ -78,12 +78,26 @@ package struct Exchange: Sendable {
     /// Takes one event. Traps on events that can not occur in the present phase: those are errors of the caller,
     /// never of a client or backend.
     package mutating func handle(_ event: ExchangeEvent) -> ExchangeActions {
-        switch phase {
+        defer { assert(brokenInvariant == nil, "\(brokenInvariant ?? "") after \(event)") }
+        return switch phase {
         case .connecting: whenConnecting(event)
         case .awaiting: whenAwaiting(event)
         case .replying: whenReplying(event)
         case .tunnel: whenTunnel(event)
         case .over: tooLate(event)
+        }
+    }
+
+    /// Of those that stand at the fields. Debug builds assert them after each event.
+    package var brokenInvariant: StaticString? {
+        if repetitions > Self.maximumRepetitions { return "too many repetitions" }
+        if failure != nil, phase != .over { return "goes on after a failure" }
+        switch phase {
+        case .connecting where replied: return "connects after a response"
+        case .replying where !replied, .tunnel where !replied: return "replies without a response"
+        case .tunnel: return requestEnded ? nil : "a tunnel within the request"
+        case .connecting, .awaiting, .replying: return upstreamEnded ? "half closed, but no tunnel" : nil
+        case .over: return nil
         }
     }
 

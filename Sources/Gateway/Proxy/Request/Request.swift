@@ -65,7 +65,7 @@ struct Request {
 
     // What its route does.
 
-    /// Nil where its head could not be read.
+    /// Nil where its head could not be read; then there is neither `plan` nor `target`.
     var table: UnsafeMutablePointer<AdoptedTable>?
     /// What the route does; nil without one. It belongs to `planTable`, or else to `table`.
     var plan: UnsafePointer<RoutePlan>?
@@ -116,7 +116,7 @@ struct Request {
     // Its attempts.
 
     var attempt = Attempt()
-    /// At a second backend while the first one has not answered.
+    /// At a second backend while the first one has not answered: never beside a `status`, nor on the same connection.
     var second = Attempt()
     /// What there is between both.
     var race = Hedge()
@@ -137,16 +137,28 @@ struct Request {
     var status: UInt16 = 0
     /// How the response's body is framed towards the client.
     var replyFraming = BodyFraming.none
-    /// The response's last chunk is on its way.
+    /// The response's last chunk is on its way. Never before its `status`.
     var isReplyEnded = false
     var compression = CompressionEffect.none
-    /// What the body goes through; nil mostly.
+    /// What the body of the final response goes through; nil mostly.
     var pipe: UnsafeMutablePointer<BodyPipe>?
 
     init(_ exchange: Exchange, of address: IPAddress, on client: Slot) {
         self.exchange = exchange
         self.address = address
         self.client = client
+    }
+
+    /// Of those that stand at the fields. Debug builds assert them before each event that is reported.
+    var brokenInvariant: StaticString? {
+        if client == .none { return "the request has ended" }
+        if table == nil, plan != nil || target >= 0 { return "routed without a table" }
+        if let table, target >= table.pointee.targets.count { return "a target of another table" }
+        if let route, attempt.backendIndex >= route.pointee.backends.count { return "a backend of another upstream" }
+        if token != nil, consumer == nil { return "a token of nobody" }
+        if second.upstream != .none, status != 0 || second.upstream == attempt.upstream { return "a race that is over" }
+        if status == 0, isReplyEnded || pipe != nil { return "a body without a head" }
+        return nil
     }
 
     /// The client holds the body back until the backend asks for it (RFC 9110 section 10.1.1): the backend is waited for.

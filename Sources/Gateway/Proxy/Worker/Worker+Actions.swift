@@ -4,7 +4,7 @@ extension Worker where E: ~Copyable {
     /// Tells the exchange of a request what happened, and carries out what follows.
     @inline(__always)
     mutating func report(_ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>) {
-        assert(request.pointee.client != .none, "the request has ended")
+        assert(request.pointee.brokenInvariant == nil, "\(request.pointee.brokenInvariant ?? "") at \(event)")
         let actions = request.pointee.exchange.handle(event)
         perform(actions, request)
     }

@@ -207,7 +207,7 @@ extension Worker where E: ~Copyable {
         endSession(slot, carrier)
     }
 
-    /// The library has no use for the connection: the backend said farewell, or does not speak HTTP/2.
+    /// The connection is of no more use: the backend said farewell, or does not speak HTTP/2.
     mutating func sessionFinished(_ slot: Slot) {
         let carrier = upstreams[slot]
         if streamPool.dialled(carrier.pointee.backendID) == slot { return sessionFailed(slot, EPROTONOSUPPORT) }

@@ -9,7 +9,7 @@ extension Worker where E: ~Copyable {
     ) {
         let source = UnsafeRawBufferPointer(bytes)
         let isAgreed = client.pointee.isSecure && engine.applicationProtocol(slot) == .http2
-        // Where the handshake has agreed on it, whatever else comes is a mistake that the library answers.
+        // Where the handshake has agreed on it, whatever else comes is a mistake that is answered in frames.
         let match: ConnectionPreface.Match =
             client.pointee.isSecure ? (isAgreed ? .whole : .none) : ConnectionPreface.match(source)
         switch match {

@@ -131,6 +131,18 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.floods[.malformed] == 1 })
     }
 
+    /// RFC 7541 section 6.2.1: the second request takes only the name of what the first one had remembered.
+    @Test(arguments: [("x", " a", nil), ("X", "a", 1)] as [(String, String, UInt32?)])
+    func rememberedNameIsJudgedWithoutItsValue(name: String, value: String, reset: UInt32?) throws {
+        let client = try FrameWire(try TestGateway([], takesHTTP2: true))
+        let (start, flags) = (FrameWire.block(FrameWire.get()), FrameWire.endHeaders | FrameWire.endStream)
+        try client.send(
+            Frame(.headers, flags: flags, stream: 1, start + [0x40] + FrameWire.block([(name, value)])[1...]))
+        #expect(try client.response(1).reset == 1)
+        try client.send(Frame(.headers, flags: flags, stream: 3, start + [0x40 | 62, 1, 0x62]))
+        #expect(try client.response(3).reset == reset)
+    }
+
     @Test func listenerWithoutItSpeaksHTTP1() throws {
         let gateway = try TestGateway([], secrets: nil)
         let wire = try Wire(to: gateway.address)

@@ -60,7 +60,9 @@ package struct FieldDecoder {
         var field: StreamField
         if index > 0 {
             field = try self.field(index)
-            // The old field may be forgotten for this one. If it was malformed, so is this one.
+            // A malformed value must not spoil later messages, which may be those of other users.
+            if !field.isSound { field.isSound = StreamField.isName(field.name) }
+            // The old field may be forgotten for this one.
             if index > StaticFields.count, isRemembered { field.name = reader.keep(field.name) }
         } else {
             guard let name = try reader.text(Self.longestText) else { return nil }

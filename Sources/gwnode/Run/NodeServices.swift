@@ -133,7 +133,13 @@ struct NodeServices: Sendable {
     }
 
     func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<Outcome>) {
-        raft.propose(change.encoded(), timeout: NodeServices.writeTimeout, isLast: false) { result in
+        // The admin thread begins all changes of keys together, at the end of its turn. Others come from any thread.
+        let isLast =
+            switch change {
+            case .key: false
+            case .cluster: true
+            }
+        raft.propose(change.encoded(), timeout: NodeServices.writeTimeout, isLast: isLast) { result in
             completion(result.mapError { AdminFailure($0) })
         }
     }

@@ -153,7 +153,8 @@ package struct AdminHandler: Sendable {
         let change = KeyChange(key: key, value: value, condition: conditions.first ?? .any, at: .now())
         services.keys.change(change) { result in
             if case .failure(.refused(.keyConflict)) = result, conditions.count > 1 {
-                return self.change(key, to: value, conditions.dropFirst(), respond)
+                self.change(key, to: value, conditions.dropFirst(), respond)
+                return begin()
             }
             respond(Self.response(result) { .changed(key, $0, isDeletion: value == nil) })
         }

@@ -20,6 +20,7 @@ FOLDER = Path(__file__).parent
 CLIENTS, BACKENDS = FOLDER / "clients", FOLDER / "backends"
 PYTHON = sys.executable
 SECONDS = 120
+GRPC = ("grpcio", "grpclib")
 
 
 @dataclass(frozen=True)
@@ -75,7 +76,7 @@ def backends(work: Path) -> list[Backend]:
         Backend("grpclib", PYTHON, lambda port: calls("grpclib", port), "calls"),
         Backend("issuer", PYTHON, lambda port: [PYTHON, str(BACKENDS / "issuer.py"), str(port)], "tokens"),
         Backend("sign-on", PYTHON, lambda port: [PYTHON, str(BACKENDS / "sign_on.py"), str(port)], "sign-on"),
-        Backend("pair", PYTHON, lambda port: calls("grpcio", port), "killed", 2),
+        Backend("trio", PYTHON, lambda port: calls("grpcio", port), "killed", 3),
         Backend("moving", PYTHON, lambda port: calls("grpcio", port), "moves"),
     ]
 
@@ -98,13 +99,12 @@ def clients(work: Path, binary: str) -> list[Client]:
         Client("java", "javac", java, ("websocket",), "websocket"),
         Client("chromium", "chromium", [str(CLIENTS / "chromium.sh")], (), "websocket"),
         Client("docker", "docker", [str(CLIENTS / "docker.sh")], (), "docker"),
-        Client("grpcio", PYTHON, [PYTHON, str(CLIENTS / "call.py"), "grpcio"], (), "calls"),
-        Client("grpclib", PYTHON, [PYTHON, str(CLIENTS / "call.py"), "grpclib"], (), "calls"),
-        Client("grpcio", PYTHON, [PYTHON, str(CLIENTS / "killed.py")], (), "killed"),
+        *(Client(name, PYTHON, [PYTHON, str(CLIENTS / "call.py"), name], (), "calls") for name in GRPC),
+        *(Client(name, PYTHON, [PYTHON, str(CLIENTS / "killed.py"), name], (), "killed") for name in GRPC),
         Client("pyjwt", PYTHON, [PYTHON, str(CLIENTS / "tokens.py")], (), "tokens"),
         Client("browser", "chromium", [str(CLIENTS / "sign_on.sh")], (), "sign-on"),
         # Starts a cluster in front of the gateway.
-        Client("grpcio", PYTHON, [PYTHON, str(CLIENTS / "moves.py"), binary], (), "moves"),
+        *(Client(name, PYTHON, [PYTHON, str(CLIENTS / "moves.py"), name, binary], (), "moves") for name in GRPC),
     ]
 
 

@@ -6,15 +6,14 @@ import sys
 from aiohttp import WSMsgType, web
 
 HEARD = asyncio.Event()
-# Chromium's own time stands still while a request is under way, and so until the page has its message.
+REPORTS: list[str] = []
+# A request that waits on the same connection must not hold up the WebSocket.
 PAGE = """<!doctype html><title>page</title><script>
 fetch("/heard");
 const socket = new WebSocket(`wss://${location.host}/`);
 socket.onopen = () => socket.send("again");
-socket.onmessage = event => {
-    document.body.append(`${performance.getEntriesByType("navigation")[0].nextHopProtocol} ${event.data}`);
-    socket.send("heard");
-};
+socket.onmessage = event =>
+    socket.send(`heard ${performance.getEntriesByType("navigation")[0].nextHopProtocol} ${event.data}`);
 </script><body></body>"""
 
 
@@ -24,14 +23,15 @@ async def page(_: web.Request) -> web.Response:
 
 async def heard(_: web.Request) -> web.Response:
     await HEARD.wait()
-    return web.Response()
+    return web.Response(text=REPORTS[0])
 
 
 async def repeat(request: web.Request) -> web.WebSocketResponse:
     socket = web.WebSocketResponse()
     await socket.prepare(request)
     async for message in socket:
-        if message.data == "heard":
+        if message.type == WSMsgType.TEXT and message.data.startswith("heard "):
+            REPORTS.append(message.data)
             HEARD.set()
         elif message.type == WSMsgType.TEXT:
             await socket.send_str(message.data)

@@ -3,7 +3,10 @@
 set -euo pipefail
 host=${1#http://}
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-page=$(chromium --headless --no-sandbox --disable-gpu --ignore-certificate-errors --user-data-dir="$work" \
-    --virtual-time-budget=10000 --dump-dom "https://${host%:*}:$SECURE_PORT/page" 2> "$work/log")
-grep -q 'h2 again' <<< "$page" || { echo "$page" | head -c 500 >&2; exit 1; }
+chromium --headless --no-sandbox --disable-gpu --ignore-certificate-errors --user-data-dir="$work" \
+    --disable-background-networking --remote-debugging-port=0 "https://${host%:*}:$SECURE_PORT/page" &> "$work/log" &
+browser=$!
+# Its other processes may still write for a moment.
+trap 'kill $browser; wait; rm -rf "$work" || true' EXIT
+heard=$(curl --silent --show-error --noproxy '*' "$1/heard")
+[ "$heard" = 'heard h2 again' ] || { echo "$heard" | cat - "$work/log" | head -c 1000 >&2; exit 1; }

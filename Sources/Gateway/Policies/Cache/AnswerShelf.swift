@@ -97,7 +97,7 @@ struct AnswerShelf: @unchecked Sendable {
     /// Nil if there is none, and none is to be made, or the place is that of another one.
     private mutating func resource(for question: CacheQuestion) -> StoredResource? {
         if let known = resources[question.hash] {
-            return question.key.elementsEqual(known.key) ? known : nil
+            return known.key.withUnsafeBytes { $0.isExactly(question.key) } ? known : nil
         }
         guard question.mayFill else { return nil }
         let resource = StoredResource(question)

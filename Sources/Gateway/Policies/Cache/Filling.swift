@@ -64,7 +64,7 @@ package final class Filling: @unchecked Sendable {
         let lifetime = AnswerLifetime.of(
             head, source, fields, isPersonal: isPersonal, standard: terms.standardLifetime, now: seconds)
         guard let lifetime, lifetime.initialAge <= oldest, length <= terms.objectBytes,
-            head.byteCount <= Self.longestHead
+            head.byteCount <= Self.longestHead, head.fieldCount + StoredAnswer.addedFields <= HeadLimits.maximumFields
         else { return false }
         let names = StoredHead.selectingNames(terms.headers, head, source, fields)
         draft = AnswerDraft(

@@ -55,6 +55,8 @@ struct BodyDraft {
 package final class StoredAnswer: @unchecked Sendable {
     /// Status and reason, and then the fields as the backend sent them, but for those of its connection.
     let head: UnsafeRawBufferPointer
+    /// Where the fields are in it, so that no request has to parse it.
+    let lines: [HeaderField]
     let status: UInt16
     package let body: StoredBody
     let lifetime: AnswerLifetime
@@ -76,6 +78,7 @@ package final class StoredAnswer: @unchecked Sendable {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: head.count, alignment: 1)
         copy.copyBytes(from: head)
         self.head = UnsafeRawBufferPointer(copy)
+        lines = StoredHead.lines(of: self.head)
         self.status = status
         self.body = body
         self.lifetime = lifetime
@@ -90,7 +93,7 @@ package final class StoredAnswer: @unchecked Sendable {
     deinit { head.deallocate() }
 
     /// Of memory, with what belongs to it.
-    var byteCount: Int { head.count + body.bytes.count + 512 }
+    var byteCount: Int { head.count + lines.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512 }
 
     /// In seconds, RFC 9111 section 4.2.3.
     func age(at now: Instant) -> Int64 {

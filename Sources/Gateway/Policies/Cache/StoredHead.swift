@@ -18,6 +18,15 @@ enum StoredHead {
         return lines
     }
 
+    /// The fields of what `copy` has made.
+    static func lines(of head: UnsafeRawBufferPointer) -> [HeaderField] {
+        var lines: [HeaderField] = []
+        var position = (head.firstIndex(of: .lineFeed) ?? -1) + 1
+        var field = HeaderField(name: .empty, value: .empty, known: .unknown)
+        while (try? FieldLine.next(head.bytes, at: &position, into: &field)) == true { lines.append(field) }
+        return lines
+    }
+
     private static let end: [UInt8] = [.carriageReturn, .lineFeed]
 
     private static func isKept(

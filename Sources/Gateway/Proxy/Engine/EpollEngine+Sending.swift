@@ -13,7 +13,7 @@ extension EpollEngine {
         if channel.pointee.flags.contains(.mute) { return .done }
         if let outcome = buffers.queue(bytes, channel) { return outcome }
         if bytes.count <= SendBatch.longest {
-            if !batch.hasRoom(for: bytes.count) { sendBatch() }
+            if !batch.hasRoom { sendBatch() }
             batch.add(bytes, slot.index, channel)
             return .done
         }

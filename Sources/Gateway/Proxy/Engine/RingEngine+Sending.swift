@@ -15,7 +15,7 @@ extension RingEngine {
             if channel.pointee.flags.contains(.resumed), spokeBefore(slot, channel) { return .done }
             return sendAtOnce(slot, bytes, channel)
         }
-        if !batch.hasRoom(for: bytes.count) { submit() }
+        if !batch.hasRoom { submit() }
         batch.add(bytes, slot.index, channel)
         // For its entries.
         reserve(0)

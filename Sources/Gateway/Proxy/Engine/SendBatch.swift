@@ -43,9 +43,10 @@ struct SendBatch: ~Copyable {
 
     var count: Int { toBackends + toClients }
 
+    /// For one more send, however far it is extended.
     @inline(__always)
-    func hasRoom(for bytes: Int) -> Bool {
-        bytes <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
+    var hasRoom: Bool {
+        SendBatch.longest <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
     }
 
     /// The entry that is sent as the one at `position`, from 0 to `count` − 1.
@@ -81,9 +82,9 @@ struct SendBatch: ~Copyable {
         let place = Int(channel.pointee.batchPlace)
         let entry = entries[place]
         let end = entry.bytes.baseAddress! + entry.bytes.count
-        guard !isWritten, end == storage + used, bytes.count <= SendBatch.longest - entry.bytes.count,
-            bytes.count <= SendBatch.capacity - used
-        else { return false }
+        guard !isWritten, end == storage + used, bytes.count <= SendBatch.longest - entry.bytes.count else {
+            return false
+        }
         UnsafeMutableRawPointer(mutating: end).copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         used += bytes.count
         let all = UnsafeRawBufferPointer(start: entry.bytes.baseAddress!, count: entry.bytes.count + bytes.count)

@@ -23,12 +23,12 @@ extension Worker where E: ~Copyable {
         request.pointee.cacheUse = .hit
         request.pointee.compression = answer.compression
         let method = request.pointee.exchange.request.method
-        guard
-            let (stored, source) = storedHead(answer, course.pointee.part, to: method, because: reason)
-        else {
+        // With room in front of it for the head that the client gets.
+        let place = UnsafeMutableRawBufferPointer(rebasing: answerBuffer[OwnResponse.headRoom...])
+        guard var head = answer.writeHead(of: course.pointee.part, because: reason, at: now, fields, into: place) else {
             return report(.clientLost, request)
         }
-        var head = stored
+        let source = UnsafeRawBufferPointer(rebasing: place[..<head.byteCount])
         let content = Self.content(of: answer, course.pointee.part)
         let hasBody = head.traits.mayHaveBody(answering: method)
         head.contentLength = head.traits.status == 304 ? nil : UInt64(content.count)
@@ -46,7 +46,9 @@ extension Worker where E: ~Copyable {
         guard let written = write(head, of: source, reply, request) else {
             return report(.clientLost, request)
         }
-        let first = hasBody ? min(content.count, Self.firstPart) : 0
+        // The engine joins short sends as it copies them. TLS would make two records.
+        let isJoined = !client.pointee.isSecure && !isDesk && written.count + content.count <= SendBatch.longest
+        let first = hasBody && !isJoined ? min(content.count, Self.firstPart) : 0
         if first > 0, let start = answer.body.bytes.baseAddress {
             // What the head was made of is not needed any more.
             (written.baseAddress! + written.count).copyMemory(
@@ -88,59 +90,6 @@ extension Worker where E: ~Copyable {
         }
         request.pointee.isReplyEnded = true
         report(.responseEnd(isClean: course.pointee.isClean), request)
-    }
-
-    /// Writes the head of a stored answer as a backend would, with room in front of it for the one that the client gets.
-    private func storedHead(
-        _ answer: StoredAnswer, _ part: StoredPart, to method: HTTPMethod, because reason: StaticString
-    ) -> (ResponseHead, UnsafeRawBufferPointer)? {
-        let place = UnsafeMutableRawBufferPointer(rebasing: answerBuffer[OwnResponse.headRoom...])
-        var output = HeadOutput(place)
-        output.write("HTTP/1.1 ")
-        let fieldsStart = (answer.head.firstIndex(of: .lineFeed) ?? -1) + 1
-        switch part {
-        case .whole: output.write(0..<fieldsStart, of: answer.head)
-        case .notModified: output.write("304 Not Modified\r\n")
-        case .range: output.write("206 Partial Content\r\n")
-        case .none: output.write("416 Range Not Satisfiable\r\n")
-        }
-        output.write(fieldsStart..<answer.head.count, of: answer.head)
-        writeRange(part, of: answer.body.bytes.count, to: &output)
-        output.write("Age: ")
-        output.write(decimal: UInt64(max(answer.age(at: now), 0)))
-        output.write("\r\nCache-Status: gwnode; ")
-        output.write(reason)
-        let rest = answer.rest(at: now)
-        output.write(rest < 0 ? "; ttl=-" : "; ttl=")
-        output.write(decimal: rest.magnitude)
-        if answer.isElsewhere { output.write("; detail=other-node") }
-        output.write("\r\n\r\n")
-        guard let count = output.count else { return nil }
-        let source = UnsafeRawBufferPointer(rebasing: place[..<count])
-        var progress = ParseProgress()
-        let parsed = ResponseParser.parse(source, to: method, fields: fields, progress: &progress)
-        guard case .complete(let head) = parsed else { return nil }
-        if case .notModified = part {
-            for index in 0..<head.fieldCount where source.equals(fields[index].name, "content-type") {
-                fields.drop(index)
-            }
-        }
-        return (head, source)
-    }
-
-    private func writeRange(_ part: StoredPart, of count: Int, to output: inout HeadOutput) {
-        switch part {
-        case .whole, .notModified: return
-        case .range(let range):
-            output.write("Content-Range: bytes ")
-            output.write(decimal: UInt64(range.lowerBound))
-            output.write("-")
-            output.write(decimal: UInt64(range.upperBound - 1))
-        case .none: output.write("Content-Range: bytes *")
-        }
-        output.write("/")
-        output.write(decimal: UInt64(count))
-        output.write("\r\n")
     }
 
     // Stale answers.
@@ -205,7 +154,7 @@ extension Worker where E: ~Copyable {
         var progress = ParseProgress()
         guard
             case .complete(let all) = ResponseParser.parse(
-                merged, to: .get, fields: fields, progress: &progress)
+                merged, to: .get, fields: fields, progress: &progress), !all.isMended
         else {
             return
         }

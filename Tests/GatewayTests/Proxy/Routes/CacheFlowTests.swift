@@ -26,6 +26,15 @@ import Testing
             answering: "\(fields)Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
     }
 
+    /// The cache adds its own to them.
+    @Test func answerWithAllTheFieldsThatItMayHaveIsAHit() throws {
+        let others = (2..<HeadLimits.standardFields).map { "X-\($0): a\r\n" }.joined()
+        let bench = try Self.bench("Cache-Control: max-age=60\r\n" + others)
+        #expect(try bench.ask("/").text == "page")
+        let answer = try bench.ask("/")
+        #expect(answer.text == "page" && answer["Age"] != nil && answer["X-2"] == "a")
+    }
+
     private static func gateway(
         _ backend: TestBackend, _ policy: CachePolicy = CachePolicy(), workers: Int = 1,
         cache: AnswerStore = AnswerStore()

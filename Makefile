@@ -1,6 +1,8 @@
 # The commands of the project. `make demo` and `make test` are all that a newcomer needs.
 
 SWIFT ?= swift
+# Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
+RELEASE = -c release -debug-info-format none -Xswiftc -gline-tables-only
 PRODUCT = $(CURDIR)/.build/release/gwnode
 # From a folder that has only the archive of the C++ runtime, the linker takes that.
 ARCHIVES = $(CURDIR)/.build/archives
@@ -47,7 +49,7 @@ archives:
 	ln -sf $$(clang -print-file-name=libstdc++.a) $(ARCHIVES)/libstdc++.a
 
 build: archives
-	$(SWIFT) build -c release --product gwnode
+	$(SWIFT) build $(RELEASE) --product gwnode
 
 demo: build
 	$(PRODUCT) demo --base-port $(BASE_PORT)
@@ -57,7 +59,7 @@ check: archives
 	$(CHECK) --skip "ClusterTests|NetworkTests"
 
 build-tests: archives write-mutants
-	$(SWIFT) build -c release --build-tests
+	$(SWIFT) build $(RELEASE) --build-tests
 
 # The compiler works on the largest module with one processor only; the other one has time for the rest. Tests of real processes
 # come last, as they time failovers. They wait more than they work, so that two rows of them go side by side: one in the
@@ -108,15 +110,15 @@ sanitize:
 		--skip "ClusterTests|NetworkTests"
 
 soak:
-	$(SWIFT) run -c release soak --seeds $(SEEDS) --seconds $(SECONDS)
+	$(SWIFT) run $(RELEASE) soak --seeds $(SEEDS) --seconds $(SECONDS)
 
 # Before what uses it, as two builds in one folder would wait for each other.
 write-mutants:
-	$(SWIFT) build -c release --product write-mutants
+	$(SWIFT) build $(RELEASE) --product write-mutants
 
 mutants: write-mutants
 	.build/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
-	$(SWIFT) build -c release --package-path .build-mutants --product hunt
+	$(SWIFT) build $(RELEASE) --package-path .build-mutants --product hunt
 	.build-mutants/.build/release/hunt list | xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt
 
 format:

@@ -44,16 +44,16 @@ let package = Package(
         .systemLibrary(name: "CCrypt", providers: [.apt(["libcrypt-dev"])]),
         .systemLibrary(
             name: "CCompression", providers: [.apt(["zlib1g-dev", "libbrotli-dev", "libzstd-dev"])]),
+        .target(name: "Dashboard", exclude: ["dashboard.html", "dashboard.css", "dashboard.js"]),
         .target(name: "TLS", dependencies: ["COpenSSL", "Posix"], swiftSettings: strict),
         .target(name: "Raft", dependencies: ["TLS", "Posix", "CLinux"], swiftSettings: strict),
         .target(name: "VirtualIP", dependencies: ["Raft", "Posix", "CLinux"], swiftSettings: strict),
         .target(
             name: "Gateway",
-            dependencies: ["VirtualIP", "Raft", "TLS", "Posix", "CLinux", "CCompression", "CCrypt", "COpenSSL"],
-            resources: [
-                .embedInCode("Admin/Dashboard/dashboard.html"), .embedInCode("Admin/Dashboard/dashboard.css"),
-                .embedInCode("Admin/Dashboard/dashboard.js"),
-            ], swiftSettings: strict,
+            dependencies: [
+                "VirtualIP", "Raft", "TLS", "Posix", "CLinux", "CCompression", "CCrypt", "COpenSSL", "Dashboard",
+            ],
+            swiftSettings: strict,
             // By their files' names, as the linker would rather take the shared ones, which machines of users lack.
             linkerSettings: [
                 .linkedLibrary(":libcrypt.a"), .linkedLibrary(":libz.a"), .linkedLibrary(":libzstd.a"),

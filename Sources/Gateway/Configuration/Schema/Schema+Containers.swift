@@ -1,6 +1,7 @@
 import Posix
 
 extension Schema {
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func array<Element: Sendable>(
         of element: Schema<Element>, count allowed: ClosedRange<Int>
     ) -> Schema where Value == [Element] {
@@ -26,6 +27,7 @@ extension Schema {
     }
 
     /// An object whose keys are names that the operator chose.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func dictionary<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int
     ) -> Schema where Value == [String: Element] {
@@ -36,6 +38,7 @@ extension Schema {
     }
 
     /// The same in the order of the file.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func entries<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int,
         key check: @escaping @Sendable (String) throws(TextFault) -> Void = { _ in }
@@ -62,6 +65,7 @@ extension Schema {
     }
 
     /// The same, or a shorter form that programs below a level do not know.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShort<Short: Sendable>(
         _ short: Schema<Short>, since level: FeatureLevel = .second, _ convert: @escaping @Sendable (Short) -> Value
     ) -> Schema {
@@ -73,6 +77,7 @@ extension Schema {
     }
 
     /// The same, or a value that stands for an object with some of its keys, which programs below a level do not know.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShort(
         _ short: SchemaShape, since level: FeatureLevel = .second,
         meaning members: @escaping @Sendable (JSON5Value) -> [JSON5Member]
@@ -85,6 +90,7 @@ extension Schema {
     }
 
     /// One value, or a list of different ones, which programs below the second level do not know.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
         _ element: Schema<Element>, upTo most: Int
     ) -> Schema where Value == [Element] {
@@ -98,6 +104,7 @@ extension Schema {
 
     /// Objects of which the value of `key` says what the other keys are. Every alternative has `key` among its own
     /// fields; when its value is no tag, the alternative that knows the most of the keys reports that and the rest.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func tagged<Tag: WordChoice>(
         _ key: String, default fallback: Tag?, write: @escaping @Sendable (Value) -> String = { _ in "{}" },
         _ alternative: (Tag) -> Schema

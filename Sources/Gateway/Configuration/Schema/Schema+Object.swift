@@ -8,12 +8,14 @@ struct Field<Value: Sendable>: Sendable {
     let read: @Sendable (JSON5Value?, inout SchemaReader) -> Value?
 
     /// A key that must be there.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func required(_ key: String, _ schema: Schema<Value>, _ documentation: String) -> Field {
         let shape = FieldShape(key: key, shape: schema.shape, isRequired: true, documentation: documentation)
         return Field(key: key, shape: shape) { node, reader in node.flatMap { schema.read($0, &reader) } }
     }
 
     /// A key that may be left out, which means `value`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func optional(
         _ key: String, _ schema: Schema<Value>, default value: Value, _ documentation: String
     ) -> Field {
@@ -27,6 +29,7 @@ struct Field<Value: Sendable>: Sendable {
     }
 
     /// A key that may be left out, which means nil.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func optional<Wrapped: Sendable>(
         _ key: String, _ schema: Schema<Wrapped>, _ documentation: String
     ) -> Field where Value == Wrapped? {
@@ -40,6 +43,7 @@ struct Field<Value: Sendable>: Sendable {
 
 extension Field {
     /// A key that earlier programs do not know: a configuration with it is applied once all nodes run later ones.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func since(_ level: FeatureLevel) -> Field {
         Field(key: key, shape: shape) { node, reader in
             if node != nil { reader.need(level) }
@@ -83,6 +87,7 @@ struct FieldGroup<Value: Sendable>: Sendable {
         self.read = read
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     init<each Part: Sendable>(
         _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) {
@@ -100,6 +105,7 @@ struct FieldGroup<Value: Sendable>: Sendable {
 
 extension Schema {
     /// An object with exactly these keys.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {
@@ -107,6 +113,7 @@ extension Schema {
     }
 
     /// An object with exactly the keys of these groups.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         of groups: repeat FieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {

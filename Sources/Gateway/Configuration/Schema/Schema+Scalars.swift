@@ -11,6 +11,7 @@ struct TextFault: Error {
 
 extension Schema {
     /// A string that `parse` understands. `noun` comes with its article, as `a duration such as "500ms"`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
         _ noun: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
         parse: @escaping @Sendable (String) throws(TextFault) -> Value

@@ -3,6 +3,8 @@ import Posix
 /// How one kind of value is written in a configuration file: reads it, checks it and describes it.
 ///
 /// A schema never stops at the first problem: it reports to the reader and goes on, and gives nil at the end.
+///
+/// What builds schemas is not specialized: a copy for each type of value would be a tenth of the module's code.
 package struct Schema<Value: Sendable>: Sendable {
     package let shape: SchemaShape
     let read: @Sendable (JSON5Value, inout SchemaReader) -> Value?
@@ -46,6 +48,7 @@ package struct Schema<Value: Sendable>: Sendable {
     }
 
     /// The same, converted.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func map<Result: Sendable>(
         write: @escaping @Sendable (Result) -> String = { "\($0)" }, _ convert: @escaping @Sendable (Value) -> Result
     ) -> Schema<Result> {
@@ -53,6 +56,7 @@ package struct Schema<Value: Sendable>: Sendable {
     }
 
     /// The same of what `change` makes of the text's values.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func prepared(_ change: @escaping @Sendable (JSON5Value, inout SchemaReader) -> JSON5Value) -> Schema {
         Schema(shape, write: write) { node, reader in read(change(node, &reader), &reader) }
     }
@@ -61,6 +65,7 @@ package struct Schema<Value: Sendable>: Sendable {
     ///
     /// A rule that came with a later level does not stop text that is stored already: an earlier program accepted it, and it
     /// has to be served.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func rule(
         since level: FeatureLevel = .released, at key: String? = nil, _ holds: @escaping @Sendable (Value) -> Bool,
         wrong: String, right: String
@@ -76,6 +81,7 @@ package struct Schema<Value: Sendable>: Sendable {
     }
 
     /// The same, but no two of the nearest array's elements may agree in it.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func distinct(by text: @escaping @Sendable (Value) -> String = { "\($0)" }) -> Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)
@@ -85,6 +91,7 @@ package struct Schema<Value: Sendable>: Sendable {
     }
 
     /// The same, but it must be a value that is `distinct` at `place`, such as `upstreams[].name`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func reference(to place: String, _ what: String) -> Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)

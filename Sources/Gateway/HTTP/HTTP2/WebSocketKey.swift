@@ -9,7 +9,7 @@ package struct WebSocketKey: Sendable {
     private let text: InlineArray<24, UInt8>
 
     package init(_ high: UInt64, _ low: UInt64) {
-        let bytes = (0..<16).map { UInt8(truncatingIfNeeded: ($0 < 8 ? high : low) >> UInt64(56 - $0 % 8 * 8)) }
+        let bytes = withUnsafeBytes(of: (high.bigEndian, low.bigEndian)) { Array($0) }
         let encoded = Array(Base64.standard.encode(bytes).utf8)
         text = InlineArray { encoded[$0] }
     }

@@ -1,8 +1,10 @@
+import Dashboard
+
 /// The page at `/` of the admin address: its markup, style and script in one, with nothing from elsewhere.
 enum DashboardPage {
-    private static let markup = String(decoding: PackageResources.dashboard_html, as: UTF8.self)
-    private static let style = String(decoding: PackageResources.dashboard_css, as: UTF8.self)
-    private static let script = String(decoding: PackageResources.dashboard_js, as: UTF8.self)
+    private static let markup = String(cString: dashboard_html())
+    private static let style = String(cString: dashboard_css())
+    private static let script = String(cString: dashboard_js())
 
     /// `nonce` (of letters and digits) marks the style and script that are ours, for `contentPolicy`.
     static func html(nonce: String) -> String {

@@ -2,7 +2,6 @@ import Posix
 
 /// Frames of a backend that has four requests. What comes out of a stream is interim heads and one final one to the parser of HTTP/1.1,
 /// with nothing behind it, and its framing is what the stream is decoded by.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: false)

@@ -1,5 +1,4 @@
 /// A chunked body, decoded whole and in pieces with the same outcome.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzChunked(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
     Input.withCopy(input) { checkBody($0, .chunked) }

@@ -2,7 +2,6 @@ import Posix
 
 /// A PROXY header: every beginning of it says `incomplete` or what the whole says, and what is read can be written and
 /// read again.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzIntroduction(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     Input.withCopy(UnsafeRawBufferPointer(start: data, count: size)) { copy in
         let whole = UnsafeRawBufferPointer(copy)

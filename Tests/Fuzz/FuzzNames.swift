@@ -2,7 +2,6 @@ import Posix
 
 /// The records of a name server's answer, behind three bytes that say how many there are; and the same bytes as resolv.conf and
 /// hosts. Whatever is found can be asked for or connected to.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzNames(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     check(!NameServers(parsing: bytes).servers.isEmpty, "nobody to ask")

@@ -1,7 +1,6 @@
 import Posix
 
 /// A request: parsed whole and in pieces with the same outcome, forwarded, and what is forwarded parsed again.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
     Input.withCopy(input) { whole in

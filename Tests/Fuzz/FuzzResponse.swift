@@ -1,7 +1,6 @@
 import Posix
 
 /// A response: the first byte picks the method it answers. Parsed whole and in pieces, forwarded, parsed again.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 0 else { return 0 }
     let method = HTTPMethod.allCases[Int(data[0]) % HTTPMethod.allCases.count]

@@ -2,7 +2,6 @@ import Posix
 
 /// Frames of a client of HTTP/2. Each request that comes out is one request to the parser of HTTP/1.1 and nothing more, or none at
 /// all; all of it is answered, and what is answered can be sent.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: true)

@@ -1,5 +1,4 @@
 /// A bearer token of a stranger: the input as it is, and once more as header and claims, which the first byte parts.
-@_cdecl("LLVMFuzzerTestOneInput")
 func fuzzTokens(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     read(bytes)

@@ -31,3 +31,22 @@ compile_http() {
         -name '*.swift' -not -path '*/HTTP/Client/*')
     swiftc "${swift_flags[@]}" -module-name "$name" "$@" "${sources[@]}" -c -o "$compiled/$name.o"
 }
+
+# link_fuzzer OBJECT… LIBRARY…
+link_fuzzer() {
+    # Swift 6.3 instruments with trace-pc-guard, which its own libFuzzer refuses: coverage.c stands in for those two.
+    clang -O1 -g -c Tests/Fuzz/coverage.c -o "$compiled/coverage.o"
+    objcopy --weaken-symbol=__sanitizer_cov_trace_pc_guard --weaken-symbol=__sanitizer_cov_trace_pc_guard_init \
+        "$(clang -print-resource-dir)/lib/linux/libclang_rt.fuzzer-$(uname -m).a" "$compiled/libfuzzer.a"
+    swiftc -sanitize=address -use-ld=lld -o "$compiled/fuzz" "$@" "$compiled"/{Posix,coverage}.o "$compiled"/*.c.o \
+        "$compiled/libfuzzer.a" -lstdc++
+}
+
+# fuzz_each SECONDS ARGUMENT… runs the targets that standard input names; {} in an argument is the target.
+fuzz_each() {
+    # Swift's own crash reporter can not read the sanitizer's shadow memory.
+    SWIFT_BACKTRACE=enable=no xargs -P "${FUZZ_JOBS:-$(nproc)}" -I {} bash -o pipefail -c \
+        'GWNODE_FUZZ_TARGET={} "$@" 2>&1 | sed "s/^/{}: /"' - "$compiled/fuzz" "$compiled/{}" "${@:2}" \
+        -create_missing_dirs=1 -max_total_time="$1" -verbosity=0 -print_final_stats=1 \
+        -artifact_prefix="$compiled/finding-{}-" || return 1
+}

@@ -26,7 +26,7 @@ class Cluster:
         self.programs: dict[int, str] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
         ports = free_ports(10)
-        self.port, self.admin_ports = ports[0], ports[1:4]
+        self.port, self.admin_ports, self.own_ports = ports[0], ports[1:4], ports[7:]
         peers = ", ".join(
             f'{{ id: {i + 1}, name: "gw{i + 1}", raft: "127.0.0.1:{ports[4 + i]}", admin: "127.0.0.1:{ports[1 + i]}" }}'
             for i in range(3)

@@ -9,7 +9,7 @@ CIPHERS = "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA
 SUITES = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
 
-def nginx(directory, name, port, processor, server, secure_port=None):
+def nginx(directory, name, port, processor, server, secure_port=None, binary="nginx"):
     """`server` has the parts of its file: `body`, and if there are any `modules`, `upstream` in front of it and `more` behind it."""
     paths = "".join(
         f"{module}_temp_path {directory}/{name}-{module}; "
@@ -26,7 +26,7 @@ def nginx(directory, name, port, processor, server, secure_port=None):
         f"http {{ access_log off; keepalive_requests 1000000000; keepalive_timeout 600s; tcp_nodelay on; sendfile on; "
         f"{paths}{upstream} server {{ listen 127.0.0.1:{port} backlog=4096; {secure}{server['body']} }} "
         f"{server.get('more', '')} }}\n")
-    return Server(name, port, processor, ["nginx", "-c", f"{directory}/{name}.conf"], secure_port)
+    return Server(name, port, processor, [binary, "-c", f"{directory}/{name}.conf"], secure_port)
 
 
 def make_certificate(directory):
@@ -62,7 +62,7 @@ def start_backend(directory, address=None):
     return backend
 
 
-def start_nginx(directory, backend, modules="", settings="", policy=""):
+def start_nginx(directory, backend, modules="", settings="", policy="", binary="nginx"):
     """`settings` are those for all servers, and `policy` is what it does with each request before it sends it on."""
     upstream = f"upstream b {{ server 127.0.0.1:{backend}; keepalive 1024; keepalive_requests 1000000000; }}"
     body = (
@@ -71,7 +71,7 @@ def start_nginx(directory, backend, modules="", settings="", policy=""):
         "proxy_set_header Host $host; proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; "
         "proxy_set_header X-Forwarded-Proto $scheme; }")
     server = {"modules": modules, "upstream": f"{upstream} {settings}", "body": body}
-    return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port())
+    return nginx(directory, "nginx", free_port(), PROXY_PROCESSOR, server, free_port(), binary)
 
 
 def start_haproxy(directory, backend, calls, pipe_bytes=None):

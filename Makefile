@@ -2,7 +2,8 @@
 
 SWIFT ?= swift
 # Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
-RELEASE = -c release -debug-info-format none -Xswiftc -gline-tables-only
+LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
+RELEASE = -c release $(LINES_ONLY)
 PRODUCT = $(CURDIR)/.build/release/gwnode
 # From a folder that has only the archive of the C++ runtime, the linker takes that.
 ARCHIVES = $(CURDIR)/.build/archives
@@ -10,6 +11,7 @@ ARCHIVES = $(CURDIR)/.build/archives
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
 # What `swift test` would run; by itself it needs no lock, so that two can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
+PARTS = $(addprefix test-,clusters networks units faults Clients Upgrade ACME Packaging API Released Docs Browser TLS)
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -17,7 +19,7 @@ FUZZ_SECONDS ?= 60
 SEEDS ?= 1000000000
 SECONDS ?= 600
 
-.PHONY: help deps checkers archives build build-tests demo check test test-clusters test-networks lint fuzz sanitize soak \
+.PHONY: help deps checkers archives build build-tests demo check test $(PARTS) lint fuzz sanitize soak \
 	write-mutants mutants format docs/configuration.md deb dist image install clean
 
 help:
@@ -41,8 +43,8 @@ deps:
 	.ci/install-dependencies
 
 checkers:
-	.ci/install-checkers
-	Tests/Clients/run --lint
+	nice .ci/install-checkers
+	nice Tests/Clients/run --lint
 
 archives:
 	mkdir -p $(ARCHIVES)
@@ -61,41 +63,48 @@ check: archives
 build-tests: archives write-mutants
 	$(SWIFT) build $(RELEASE) --build-tests
 
-# The compiler works on the largest module with one processor only; the other one has time for the rest. Tests of real processes
-# come last, as they time failovers. They wait more than they work, so that two rows of them go side by side: one in the
-# network of this machine, one in networks of its own.
+# The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
+# they work, so that three parts go side by side, the longest first.
 test:
 	$(MAKE) -j 2 build-tests mutants checkers
-	$(TEST) --skip "ClusterTests|NetworkTests"
-	GWNODE_ENGINE=epoll $(TEST) --filter "GatewayTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests"
-	GWNODE_WHOLE_BUFFERS=1 $(TEST) --filter "GatewayTests.*(Engine|Flow|Tunnel)Tests"
-	GWNODE_TEST_TLS=1 $(TEST) --filter "GatewayTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests" \
-		--skip requestsComeThroughOrAreRefused
-	$(MAKE) -j 2 --output-sync=line test-clusters test-networks
+	$(MAKE) -j 3 --keep-going --output-sync=line --no-print-directory $(PARTS)
 
 test-clusters:
-	GWNODE_BINARY=$(PRODUCT) $(TEST) --no-parallel --filter ClusterTests
-	Tests/API/run $(PRODUCT)
+	GWNODE_BINARY=$(PRODUCT) Tests/apart $(TEST) --no-parallel --filter ClusterTests
+
+test-networks:
+	GWNODE_BINARY=$(PRODUCT) $(TEST) --no-parallel --filter NetworkTests
+
+test-units:
+	Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
+	GWNODE_ENGINE=epoll Tests/apart $(TEST) \
+		--filter "GatewayTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests"
+	GWNODE_WHOLE_BUFFERS=1 Tests/apart $(TEST) --filter "GatewayTests.*(Engine|Flow|Tunnel)Tests"
+	GWNODE_TEST_TLS=1 Tests/apart $(TEST) --filter "GatewayTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests" \
+		--skip requestsComeThroughOrAreRefused
+
+test-faults:
+	Tests/NetworkTests/random-faults $(PRODUCT)
+	Tests/Moves/run $(PRODUCT) --count 8 --seed 49
+	Tests/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
+
+test-Upgrade:
+	Tests/Upgrade/run $(PRODUCT) --lab
+
+test-Packaging:
 	Tests/Packaging/schemas $(PRODUCT)
-	Tests/Docs/run $(PRODUCT)
-	Tests/TLS/run $(PRODUCT)
-	Tests/ACME/run $(PRODUCT)
-	Tests/Released/run $(PRODUCT)
-	Tests/Clients/run $(PRODUCT)
-	Tests/Browser/run $(PRODUCT)
 	package=$$(packaging/debian/build $(PRODUCT) $(PACKAGES)) && \
 		Tests/Packaging/run $$package && Tests/Packaging/quick-start $$package && \
 		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
 
-test-networks:
-	GWNODE_BINARY=$(PRODUCT) $(TEST) --no-parallel --filter NetworkTests
-	Tests/NetworkTests/random-faults $(PRODUCT)
-	Tests/Moves/run $(PRODUCT) --count 8 --seed 49
-	Tests/Moves/run $(PRODUCT) --spread --count 3 --seed 4 --only drain --only kill
-	Tests/Upgrade/run $(PRODUCT) --lab
+test-Clients test-ACME test-API test-Released test-Docs test-Browser test-TLS: test-%:
+	Tests/apart Tests/$*/run $(PRODUCT)
 
+# Older scripts are from before the check.
 lint:
-	$(SWIFT) format lint --strict --recursive Package.swift Sources Tests
+	$(SWIFT) format lint --strict --parallel --recursive Package.swift Sources Tests
+	shellcheck Tests/apart Tests/ACME/run Tests/Clients/run Tests/Clients/clients/*.sh Tests/Docs/run Tests/Released/run \
+		Tests/Packaging/image Tests/Packaging/schemas packaging/archive/build packaging/docker/build packaging/install
 
 fuzz:
 	Tests/Fuzz/run $(FUZZ_SECONDS)
@@ -104,9 +113,9 @@ fuzz:
 
 # What the Swift runtime keeps for ever would count as leaked.
 sanitize:
-	ASAN_OPTIONS=detect_leaks=0 $(SWIFT) test --sanitize=address --scratch-path .build-address \
+	ASAN_OPTIONS=detect_leaks=0 $(SWIFT) test $(LINES_ONLY) --sanitize=address --scratch-path .build-address \
 		--skip "ClusterTests|NetworkTests"
-	$(SWIFT) test --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread \
+	$(SWIFT) test $(LINES_ONLY) --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread \
 		--skip "ClusterTests|NetworkTests"
 
 soak:
@@ -118,8 +127,8 @@ write-mutants:
 
 mutants: write-mutants
 	.build/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
-	$(SWIFT) build $(RELEASE) --package-path .build-mutants --product hunt
-	.build-mutants/.build/release/hunt list | xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt
+	nice $(SWIFT) build $(RELEASE) --package-path .build-mutants --product hunt
+	.build-mutants/.build/release/hunt list | nice xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt
 
 format:
 	$(SWIFT) format --in-place --recursive Package.swift Sources Tests

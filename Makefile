@@ -11,7 +11,7 @@ ARCHIVES = $(CURDIR)/.build/archives
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
 # What `swift test` would run; by itself it needs no lock, so that two can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
-PARTS = $(addprefix test-,clusters networks units faults Clients Upgrade ACME Packaging API Released Docs Browser TLS)
+PARTS = $(addprefix test-,units clusters networks faults Clients Upgrade ACME Packaging API Released Docs Browser TLS)
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -64,10 +64,11 @@ build-tests: archives write-mutants
 	$(SWIFT) build $(RELEASE) --build-tests
 
 # The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
-# they work, so that three parts go side by side, the longest first.
+# they work, so that two parts go side by side, the longest first. Networks come behind units, beside which guards would
+# wait too long for a processor.
 test:
 	$(MAKE) -j 2 build-tests mutants checkers
-	$(MAKE) -j 3 --keep-going --output-sync=line --no-print-directory $(PARTS)
+	$(MAKE) -j 2 --keep-going --output-sync=line --no-print-directory $(PARTS)
 
 test-clusters:
 	GWNODE_BINARY=$(PRODUCT) Tests/apart $(TEST) --no-parallel --filter ClusterTests

@@ -8,7 +8,7 @@ import VirtualIP
 /// Moves virtual addresses to another node so that no client notices: all of a leader's with leadership, or, where they are
 /// spread, those that it lends and those that a borrower gives back.
 ///
-/// Connections of clients go along (`CarriedMove`) where the kernel can do that. Otherwise:
+/// Connections of clients go along (`movesConnections`) where the kernel can do that. Otherwise:
 /// 1. Clients are told with their next answer that the connection ends, and requests may finish, for `timeout`.
 /// 2. New connections are held back, idle ones end, and what is still under way has `holdLimit` to finish.
 /// 3. Leadership is handed over, or the loan begins or ends: the addresses leave this machine, the other node claims them, and gets the held

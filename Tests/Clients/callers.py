@@ -175,7 +175,9 @@ class Callers:
                     make_all_calls(library)
                     self.rounds[number] += 1
                 except CallError as error:
-                    (self.interrupted if error.status == "UNAVAILABLE" else self.wrong).append(error)
+                    # A stream is reset if its backend dies after the response has begun.
+                    is_reset = error.status == "INTERNAL" and "RST_STREAM" in str(error)
+                    (self.interrupted if error.status == "UNAVAILABLE" or is_reset else self.wrong).append(error)
                 except Exception as error:  # noqa: BLE001  The thread that waits raises it.
                     self.wrong.append(error)
 

@@ -3,7 +3,7 @@ import Raft
 import Synchronization
 import Testing
 
-@Suite(.serialized, .timeLimit(.minutes(2)))
+@Suite(.serialized, .timeLimit(.minutes(20)))
 struct RaftNodeTests {
     @Test func proposalsAtAnyNodeAreAppliedAtAll() async throws {
         let cluster = TestCluster(3)

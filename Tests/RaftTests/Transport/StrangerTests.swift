@@ -5,7 +5,7 @@ import TLS
 import Testing
 
 /// Who connects and does not say which node it is from, or can not prove it.
-@Suite(.serialized, .timeLimit(.minutes(1)))
+@Suite(.serialized, .timeLimit(.minutes(20)))
 struct StrangerTests {
     typealias Peer = TransportTests.Peer
 

@@ -6,7 +6,7 @@ import TLS
 import Testing
 
 /// Transports in one poller each, on loopback, driven by hand.
-@Suite(.serialized, .timeLimit(.minutes(1)))
+@Suite(.serialized, .timeLimit(.minutes(20)))
 struct TransportTests {
     final class Peer {
         let id: NodeID

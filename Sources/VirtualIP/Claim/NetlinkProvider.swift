@@ -81,7 +81,7 @@ package final class NetlinkProvider: VirtualIPProvider {
     package var hasCarrier: Bool { link.monitor.hasCarrier }
 
     package func look() {
-        if let successor = link.monitor.successor, Instant.now() >= nextFollowing { follow(successor) }
+        if let replacement = link.monitor.replacement, Instant.now() >= nextFollowing { follow(replacement) }
         let arrivals = link.monitor.arrivals
         guard arrivals != seenArrivals else { return }
         seenArrivals = arrivals

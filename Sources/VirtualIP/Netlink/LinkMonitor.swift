@@ -13,7 +13,7 @@ package final class LinkMonitor: Sendable {
         let interface: UInt32
         let name: String
         /// What has the name of the interface now, if that is another one.
-        let successor = Atomic<UInt32>(0)
+        let replacement = Atomic<UInt32>(0)
         let hasCarrier: Atomic<Bool>
         let removals = Atomic<UInt64>(0)
         let arrivals = Atomic<UInt64>(0)
@@ -50,7 +50,7 @@ package final class LinkMonitor: Sendable {
         func lookForSuccessor() {
             let index = if_nametoindex(name)
             guard index != 0, index != interface else { return }
-            if successor.exchange(index, ordering: .acquiringAndReleasing) != index { onChange() }
+            if replacement.exchange(index, ordering: .acquiringAndReleasing) != index { onChange() }
         }
 
         /// Events were lost, so everything may have changed.
@@ -81,8 +81,8 @@ package final class LinkMonitor: Sendable {
     package var hasCarrier: Bool { shared.hasCarrier.load(ordering: .acquiring) }
 
     /// The interface that has the name now, because it was deleted and made again; nil while it is the same.
-    package var successor: UInt32? {
-        let index = shared.successor.load(ordering: .acquiring)
+    package var replacement: UInt32? {
+        let index = shared.replacement.load(ordering: .acquiring)
         return index == 0 ? nil : index
     }
 

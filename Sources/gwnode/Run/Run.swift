@@ -32,7 +32,7 @@ enum Run {
         }
     }
 
-    /// - Parameter old process: in whose place; nil for a node that did not run.
+    /// - Parameter oldProcess: in whose place; nil for a node that did not run.
     private static func run(_ path: String, in oldProcess: OldProcess?) throws(StartFailure) -> ExitCode {
         // What is ignored never arrives, and whoever starts programs with nohup(1) wants to reload them, too.
         signal(SIGHUP, SIG_DFL)

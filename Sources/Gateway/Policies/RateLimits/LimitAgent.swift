@@ -7,7 +7,7 @@ import Raft
 /// The leader owns all counts. It usually has the virtual address, so most decisions need only local memory. Other nodes borrow
 /// requests from the leader. It counts them before it lends them, so the sum never exceeds a limit. Every node sends its changes
 /// to all others, because each of them can be the next leader. Without a leader, each node applies its part of every limit: see
-/// `LimitSuccession`.
+/// `LimitOwnership`.
 ///
 /// Pure but for the counts, which it shares with the workers: time, notes and questions come in, notes and decisions go out.
 package struct LimitAgent {
@@ -38,7 +38,7 @@ package struct LimitAgent {
     private static let mostEarlyQuestions = 1000
 
     private let counts: LimitCounts
-    private var succession = LimitSuccession()
+    private var ownership = LimitOwnership()
     /// Of nodes that have seen before this one that it owns the counts.
     private var earlyQuestions: [(question: LimitQuestion, node: NodeID, at: Instant)] = []
     /// Of the last owner, for the next one.
@@ -57,11 +57,11 @@ package struct LimitAgent {
     /// When `turn` is due.
     package var nextDeadline: Instant {
         let answers = asked.values.reduce(Instant.distantFuture) { min($0, $1.since + Self.patience) }
-        return min(nextTelling, nextTidying, answers, succession.nextDeadline)
+        return min(nextTelling, nextTidying, answers, ownership.nextDeadline)
     }
 
     package mutating func follow(_ sight: Sight, at now: Instant) {
-        let isNew = succession.sight.openedConnections != sight.openedConnections
+        let isNew = ownership.sight.openedConnections != sight.openedConnections
         change(at: now) { $0.follow(sight, at: now) }
         if isNew {
             nextPart = 0
@@ -73,33 +73,33 @@ package struct LimitAgent {
 
     /// This node asks and tells nobody any more.
     package mutating func end(at now: Instant) -> [Output] {
-        var last = succession.sight
+        var last = ownership.sight
         last.role = .alone
         // There is no time to wait for others.
-        succession = LimitSuccession()
-        succession.follow(last, at: now)
+        ownership = LimitOwnership()
+        ownership.follow(last, at: now)
         takeCourse(at: now)
         return turn(at: now)
     }
 
-    private mutating func change(at now: Instant, _ body: (inout LimitSuccession) -> Void) {
-        let former = succession.course
-        body(&succession)
-        if succession.course != former { takeCourse(at: now) }
+    private mutating func change(at now: Instant, _ body: (inout LimitOwnership) -> Void) {
+        let former = ownership.course
+        body(&ownership)
+        if ownership.course != former { takeCourse(at: now) }
     }
 
     /// Whoever decides in another way than before tells the others what it has let through until now.
     private mutating func takeCourse(at now: Instant) {
-        switch succession.course {
+        switch ownership.course {
         // What was lent counts until then.
         case .waiting: break
         case .part(let count): take(.part(of: count), at: now)
-        case .borrower: take(.lent(elsePartOf: UInt32(max(succession.sight.voters, 1))), at: now)
+        case .borrower: take(.lent(elsePartOf: UInt32(max(ownership.sight.voters, 1))), at: now)
         case .owner: take(.all, at: now)
         }
         tellStanding()
         askAnew(at: now)
-        switch succession.course {
+        switch ownership.course {
         case .waiting, .part: return
         case .borrower: questions += unusedLoans
         case .owner:
@@ -128,9 +128,9 @@ package struct LimitAgent {
     }
 
     private mutating func tellStanding() {
-        for node in succession.sight.connected {
+        for node in ownership.sight.connected {
             let standing: LimitStanding =
-                switch succession.course {
+                switch ownership.course {
                 case .owner: .owner
                 case .borrower(of: node): .borrowerOfReceiver
                 case .borrower, .part, .waiting: .other
@@ -141,7 +141,7 @@ package struct LimitAgent {
 
     /// Who is to be asked, if anybody.
     private var owner: NodeID? {
-        if case .borrower(let owner) = succession.course { owner } else { nil }
+        if case .borrower(let owner) = ownership.course { owner } else { nil }
     }
 
     /// There is something to tell.
@@ -151,7 +151,7 @@ package struct LimitAgent {
     }
 
     package mutating func ask(_ ask: LimitAsk, at now: Instant) {
-        guard owner != nil || succession.course == .waiting else { return decide(ask, at: now) }
+        guard owner != nil || ownership.course == .waiting else { return decide(ask, at: now) }
         noteChange(at: now)
         if asked[ask.key]?.waiters.append(ask.waiter) != nil { return }
         // Others may have got a lease since this one asked.
@@ -173,7 +173,7 @@ package struct LimitAgent {
             for change in changes { counts.withPart(of: change.key) { $0.adopt(change, at: now) } }
             nextTidying = min(nextTidying, now + Self.tidying)
         case .uses(let uses):
-            let isLenders = succession.isLender(node)
+            let isLenders = ownership.isLender(node)
             let isOwners = owner == node
             for use in uses {
                 counts.withPart(of: use.key) { $0.add(use, isLenders: isLenders, isOwners: isOwners, at: now) }
@@ -181,7 +181,7 @@ package struct LimitAgent {
             nextTidying = min(nextTidying, now + Self.tidying)
         case .standing(let standing): change(at: now) { $0.heard(standing, from: node, at: now) }
         case .questions(let questions):
-            if succession.course == .owner { return answer(questions, node, at: now) }
+            if ownership.course == .owner { return answer(questions, node, at: now) }
             earlyQuestions.removeAll { now - $0.at >= Self.patience }
             let room = Self.mostEarlyQuestions - earlyQuestions.count
             earlyQuestions += questions.prefix(room).map { ($0, node, now) }
@@ -278,14 +278,14 @@ package struct LimitAgent {
 
     private mutating func tellChanges(at now: Instant) {
         // A part of the counts is told when somebody owns them.
-        if case .part = succession.course { return }
+        if case .part = ownership.course { return }
         send(counts.takeUses(at: now)) { .uses($0) }
     }
 
     /// To all others.
     private mutating func send<Element>(_ list: [Element], _ note: ([Element]) -> LimitNote) {
         for part in list.inParts(of: LimitNote.limit) {
-            for node in succession.sight.connected { outputs.append(.send(note(part), to: node)) }
+            for node in ownership.sight.connected { outputs.append(.send(note(part), to: node)) }
         }
     }
 

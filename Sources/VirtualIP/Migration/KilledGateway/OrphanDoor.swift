@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Where a gateway that was started again finds what its predecessor on this machine left: an abstract Unix address with
+/// Where a gateway that was started again finds what the killed one on this machine left: an abstract Unix address with
 /// the interface in its name, at which the former guard waits. The gateway asks once it has the addresses, and gets the
 /// connections themselves, and the names of those that end; the end of the way follows the last one.
 ///

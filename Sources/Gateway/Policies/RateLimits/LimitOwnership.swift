@@ -6,7 +6,7 @@ import Raft
 /// An owner has let through requests of which others are not told yet, and without an owner each node uses its part of the counts.
 /// So a node goes on by itself only after the last word of an owner that is alive; and a new owner keeps to its part until the
 /// others have said what they used of theirs.
-struct LimitSuccession {
+struct LimitOwnership {
     enum Course: Hashable {
         case owner
         case borrower(of: NodeID)

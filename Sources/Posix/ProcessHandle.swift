@@ -18,6 +18,14 @@ package final class ProcessHandle: Sendable {
 
     package func signal(_ number: Int32) { _ = clinux_pidfd_signal(descriptor.raw, number) }
 
+    /// Whether a process was killed, or its main thread has ended.
+    package static func isEnding(_ pid: pid_t) -> Bool {
+        guard let status = try? readFile("/proc/\(pid)/status", limit: 65536) else { return false }
+        let lines = String(decoding: status, as: UTF8.self).split(separator: "\n")
+        let signals = lines.first { $0.hasPrefix("ShdPnd:") }.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
+        return signals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
+    }
+
     /// Whether it has ended by `deadline`.
     package func hasEnded(by deadline: Instant) -> Bool {
         var waiting = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)

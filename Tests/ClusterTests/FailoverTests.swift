@@ -69,6 +69,17 @@ extension ClusterTests {
             }
         }
 
+        @Test func aNodeStartsWhileItsKilledProcessStillEnds() throws {
+            let cluster = try TestCluster(nodes: 1, backends: 1)
+            for _ in 1...10 {
+                let killed = cluster.nodes[0].process
+                cluster.killAtOnce(1)
+                try cluster.start(1)
+                _ = killed?.wait()
+                try cluster.waitUntilServing()
+            }
+        }
+
         @Test func withoutAQuorumTheVirtualAddressIsWithdrawnAndTheNodesGoOnServing() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilLevel()

@@ -20,15 +20,6 @@ def pids(words):
     return found
 
 
-def is_gone(pid: int) -> bool:
-    """Whether the kernel has closed all that a killed process had, the lock of its data directory included."""
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            return file.read().rpartition(")")[2].split()[0] in "ZX"
-    except OSError:
-        return True
-
-
 async def guards(cluster):
     """Of nodes that were upgraded: their guard is the child of a process that ended, and serves another one."""
     node = await cluster.leader()
@@ -45,11 +36,6 @@ async def guards(cluster):
 
     os.kill(guard, signal.SIGSTOP)
     os.kill(gateway, signal.SIGKILL)
-
-    async def has_ended():
-        return is_gone(gateway)
-
-    await cluster.wait(has_ended, "the killed gateway ends")
     await cluster.start_node(node)
     await cluster.wait(cluster.is_serving, "all nodes serve")
     new = await cluster.guard(node)

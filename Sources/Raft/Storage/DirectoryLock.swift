@@ -5,6 +5,7 @@ import Posix
 /// Holds a data directory for one process. The kernel gives it up when the process ends, however it ends.
 package struct DirectoryLock: ~Copyable, Sendable {
     static let fileName = "lock"
+    private static let patience = Nanoseconds.seconds(10)
 
     private let descriptor: FileDescriptor
 
@@ -24,6 +25,10 @@ package struct DirectoryLock: ~Copyable, Sendable {
         let raw = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard raw >= 0 else { throw .system(SystemError("open", path)) }
         let descriptor = FileDescriptor(owning: raw)
+        // A killed process keeps the lock and its ports until the kernel has ended its last thread.
+        if let pid = holder(raw), let process = ProcessHandle(pid: pid), ProcessHandle.isEnding(pid) {
+            _ = process.hasEnded(by: .now() + patience)
+        }
         guard retryingOnInterrupt({ flock(raw, LOCK_EX | LOCK_NB) }) == 0 else {
             guard errno == EWOULDBLOCK else { throw .system(SystemError("lock", path)) }
             throw .inUse(directory: directory, process: holder(raw))

@@ -199,6 +199,6 @@ class Cluster:
 
     def logs(self):
         for node in self.nodes:
-            print(f"--- gw{node['id']}")
+            print(f"gw{node['id']}:")
             with open(f"{self.directory}/gw{node['id']}.log") as file:
                 print("".join(file.readlines()[-40:]))

@@ -54,8 +54,8 @@ async def run(cluster, options):
         if not options.no_failures:
             await failures(cluster)
     except (Failed, asyncio.TimeoutError) as error:
-        cluster.logs()
         print(f"FAILED: {error!r}")
+        cluster.logs()
         return 1
     finally:
         cluster.end()

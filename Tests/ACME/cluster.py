@@ -86,7 +86,7 @@ class Cluster:
 
     def certificate(self, node: int, name: str) -> bytes | None:
         """What the node shows to clients of that name."""
-        context = ssl.create_default_context()
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
         try:

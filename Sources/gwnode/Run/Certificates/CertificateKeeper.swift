@@ -10,7 +10,7 @@ final class CertificateKeeper {
     private static let timeout = Nanoseconds.seconds(2)
     /// Before the same is proposed again: the others may just not have heard of it.
     private static let repeatPause = Nanoseconds.seconds(1)
-    /// For nodes to show what the authority will look for. One that hangs must not stop all orders.
+    /// For nodes to show what the authority will look for. One that hangs or is down must not stop all orders.
     private static let showPatience = Nanoseconds.seconds(10)
     private static let callTime = Nanoseconds.seconds(30)
 
@@ -150,12 +150,14 @@ final class CertificateKeeper {
         return false
     }
 
-    /// Whether all nodes that can be reached show it: the authority may ask any.
+    /// Whether all nodes show it: the authority may ask any, and one that restarts serves before it is connected.
     private func isShown(_ challenge: ACMEChallenge, _ view: ClusterView) -> Bool {
         let now = Instant.now()
         let limit = job?.showsUntil ?? now + Self.showPatience
         job?.showsUntil = limit
-        let others = view.connected.map { view.sightings[$0]?.supplement.challenge }
+        let others = Set(view.connected + view.raft.membership.voters).subtracting([view.raft.id]).map {
+            view.connected.contains($0) ? view.sightings[$0]?.supplement.challenge : nil
+        }
         return now >= limit || (others + [supplement.current.challenge]).allSatisfy { $0 == challenge.mark }
     }
 

@@ -210,8 +210,7 @@ extension Worker where E: ~Copyable {
             certificateSubject: client.pointee.isSecure ? engine.subject(request.pointee.client) : .empty)
         var edits = RequestEdits()
         if let plan, !plan.pointee.features.isDisjoint(with: .requests) {
-            guard let own = editRequest(head, request, bytes, plan) else { return false }
-            edits = own
+            guard editRequest(head, request, bytes, plan, into: &edits) else { return false }
         }
         guard
             let count = RequestHeadWriter.write(

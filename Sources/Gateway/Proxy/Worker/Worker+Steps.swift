@@ -35,7 +35,7 @@ extension Worker where E: ~Copyable {
         if let addresses = plan.pointee.addresses, !addresses.pointee.admit(request.pointee.address) {
             return .answered(.addressRefused)
         }
-        if let limits = plan.pointee.limits?.pointee {
+        if let limits = plan.pointee.limits?.pointee, request.pointee.limitsPassed < limits.earlyCount {
             if let refusal = takeLimits(limits, upTo: limits.earlyCount, head, request, bytes) { return refusal }
             if request.pointee.wait.pause != 0 { return nil }
         }
@@ -52,7 +52,7 @@ extension Worker where E: ~Copyable {
             if let refusal = authenticate(access, head, request, bytes) { return refusal }
             if request.pointee.wait.pause != 0 { return nil }
         }
-        if let limits = plan.pointee.limits?.pointee {
+        if let limits = plan.pointee.limits?.pointee, request.pointee.limitsPassed < limits.rules.count {
             if let refusal = takeLimits(limits, upTo: limits.rules.count, head, request, bytes) { return refusal }
             if request.pointee.wait.pause != 0 { return nil }
         }
@@ -86,24 +86,23 @@ extension Worker where E: ~Copyable {
 
     // Heads. The lines stay valid until the next head is changed.
 
-    /// Nil if there is more to say than fits.
+    /// False if there is more to say than fits.
     @inline(never)
     func editRequest(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ plan: UnsafePointer<RoutePlan>
-    ) -> RequestEdits? {
-        var edits = RequestEdits()
+        _ plan: UnsafePointer<RoutePlan>, into edits: inout RequestEdits
+    ) -> Bool {
         plan.pointee.rewrite?.pointee.apply(head, of: bytes, fields, to: &edits)
         var output = HeadOutput(linesBuffer)
         plan.pointee.requestHeaders?.pointee.apply(
             to: fields, count: head.fieldCount, of: bytes, request.pointee.knownFacts, into: &output)
         if request.pointee.cacheUse == .stale { writeValidators(request, to: &output) }
-        guard let count = output.count else { return nil }
+        guard let count = output.count else { return false }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
         if let access = plan.pointee.access?.pointee, let consumer = request.pointee.consumer {
             access.introduce(consumer, of: head, bytes, fields, to: &edits)
         }
-        return edits
+        return true
     }
 
     /// The lines that a backend's answer gets from the route. Nil if there is more to say than fits.

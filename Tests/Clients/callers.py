@@ -99,6 +99,11 @@ class Grpclib:
                 raise CallError(Status.DEADLINE_EXCEEDED.name) from error
             except (StreamTerminatedError, ConnectionError) as error:
                 raise CallError(Status.UNAVAILABLE.name, str(error)) from error
+            except AttributeError as error:
+                # It begins a call on a connection that it has closed while it was connecting.
+                if error.name != "_transport":
+                    raise
+                raise CallError(Status.UNAVAILABLE.name, str(error)) from error
 
     def call(self, name: str, messages: Sequence[bytes], timeout: float = SECONDS) -> list[bytes]:
         async def steps(stream: Any) -> list[bytes]:  # noqa: ANN401
@@ -175,9 +180,7 @@ class Callers:
                     make_all_calls(library)
                     self.rounds[number] += 1
                 except CallError as error:
-                    # A stream is reset if its backend dies after the response has begun.
-                    is_reset = error.status == "INTERNAL" and "RST_STREAM" in str(error)
-                    (self.interrupted if error.status == "UNAVAILABLE" or is_reset else self.wrong).append(error)
+                    (self.interrupted if error.status == "UNAVAILABLE" else self.wrong).append(error)
                 except Exception as error:  # noqa: BLE001  The thread that waits raises it.
                     self.wrong.append(error)
 

@@ -36,6 +36,7 @@ extension Worker where E: ~Copyable {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
         let next = client.pointee.session.next(after: actions, request.pointee.replyFraming)
         if next != .request { countIfCutShort(request) }
+        if actions.contains(.cutShort), request.pointee.isCall { cutCallShort(request) }
         end(request)
         switch next {
         case .request: nextRequest(slot, client)

@@ -36,11 +36,7 @@ extension Worker where E: ~Copyable {
         _ answer: ExchangeAnswer, toCall request: UnsafeMutablePointer<Request>, _ terms: ReplyTerms
     ) {
         var output = HeadOutput(answerBody)
-        output.write("grpc-status: ")
-        output.write(decimal: UInt64(CallStatus(answer).rawValue))
-        output.write("\r\ngrpc-message: ")
-        writeText(of: answer, request, as: .call, to: &output)
-        output.write("\r\n")
+        writeStatus(of: answer, request, to: &output)
         var terms = terms
         terms.edits.add(UnsafeRawBufferPointer(rebasing: answerBody[..<(output.count ?? 0)]))
         let type = ErrorText.type(.call)
@@ -48,6 +44,29 @@ extension Worker where E: ~Copyable {
             status: 200, type: UnsafeRawBufferPointer(start: type.utf8Start, count: type.utf8CodeUnitCount),
             body: .empty, isHead: false, terms: terms, into: answerBuffer)
         _ = send(response, to: request)
+    }
+
+    /// Ends a call whose response has begun with a status. Clients would report a reset as `INTERNAL`, whatever its cause.
+    @inline(never)
+    mutating func cutCallShort(_ request: UnsafeMutablePointer<Request>) {
+        guard clients[request.pointee.client].pointee.isStream, request.pointee.replyFraming == .chunked,
+            request.pointee.status == 200, let failure = request.pointee.exchange.failure
+        else { return }
+        var output = HeadOutput(answerBody)
+        output.write(ChunkFraming.lastChunk)
+        writeStatus(of: failure, request, to: &output)
+        output.write("\r\n")
+        if let count = output.count { _ = send(UnsafeRawBufferPointer(rebasing: answerBody[..<count]), to: request) }
+    }
+
+    private func writeStatus(
+        of answer: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>, to output: inout HeadOutput
+    ) {
+        output.write("grpc-status: ")
+        output.write(decimal: UInt64(CallStatus(answer).rawValue))
+        output.write("\r\ngrpc-message: ")
+        writeText(of: answer, request, as: .call, to: &output)
+        output.write("\r\n")
     }
 
     private func form(of request: UnsafeMutablePointer<Request>) -> AnswerForm {

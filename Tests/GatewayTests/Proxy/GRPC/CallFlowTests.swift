@@ -43,6 +43,20 @@ import Testing
         #expect(answer["grpc-status"] == "4", "the call's deadline was exceeded")
     }
 
+    @Test func aCallThatIsCutShortEndsWithAStatus() throws {
+        let backend = try TestBackend { wire, _ in
+            _ = try wire.message()
+            try wire.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n")
+        }
+        let client = try FrameWire(try TestGateway([backend.address], takesHTTP2: true))
+        try client.request(1, FrameWire.post("/", [("te", "trailers"), ("content-type", "application/grpc")]))
+        let call = try client.response(1)
+        #expect(call.text == "a" && call.reset == nil)
+        #expect(call.trailers.map(\.name) == ["grpc-status", "grpc-message"] && call.trailers.first?.value == "14")
+        try client.request(3, FrameWire.post())
+        #expect(try client.response(3).reset == 2, "other responses have no status that could show it")
+    }
+
     /// What a client may not do with other requests: to say nothing for long while it has not sent all.
     @Test func eitherSideMayBeSilentWhileTheOtherSpeaks() throws {
         let backend = try TestBackend { wire, backend in

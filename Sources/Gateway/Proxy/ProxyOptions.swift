@@ -113,16 +113,19 @@ package struct ProxyPauses: Sendable {
     package var rest: Nanoseconds
     /// In which another node has to show that it brings an answer, before this one asks the backend.
     package var owner: Nanoseconds
+    /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
+    package var lull: Nanoseconds
 
     package init(
         linger: Nanoseconds = .seconds(2), ejection: Nanoseconds = .seconds(5),
         accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60),
-        owner: Nanoseconds = .milliseconds(20)
+        owner: Nanoseconds = .milliseconds(20), lull: Nanoseconds = .milliseconds(100)
     ) {
         self.linger = linger
         self.ejection = ejection
         self.accept = accept
         self.rest = rest
         self.owner = owner
+        self.lull = lull
     }
 }

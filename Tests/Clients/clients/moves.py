@@ -61,9 +61,11 @@ def main() -> None:
             callers.wait_for_rounds()
             cluster.ask(binary, "leader", "transfer")
             callers.wait_for_rounds()
-            # grpclib closes its connection at any GOAWAY, with the call that is under way.
+            # grpclib closes its connection at any GOAWAY, with the call that is under way. A move has one at its
+            # start and one at its end, and one more if the client comes back at that moment.
             planned = len(callers.interrupted)
-            assert library == "grpclib" or not planned, f"calls failed in planned moves: {callers.interrupted[:5]}"
+            most = 3 * CALLERS * (MOVES + 2) if library == "grpclib" else 0
+            assert planned <= most, f"{planned} calls failed in planned moves: {callers.interrupted[:5]}"
             cluster.processes.pop(leader()).kill()
             callers.wait_for_rounds()
             # The dying gateway can still take the connection that follows.

@@ -22,7 +22,7 @@ struct ClientConnection {
 
     /// What the connection's deadline is for.
     enum Timer {
-        case none, introduction, requestHead, keepAlive, write, linger, sign
+        case none, introduction, requestHead, keepAlive, lull, write, linger, sign
     }
 
     /// What the guard has of the connection.
@@ -85,7 +85,7 @@ struct ClientConnection {
     var parse = ParseProgress()
     /// As much as there is of a request head that is longer than an engine holds.
     var longHead = HeldBytes.none
-    /// Accepted while its address retires: it has one request.
+    /// Accepted while its address retires. With HTTP/1.1 it has one request.
     var isLate = false
     /// Somebody waits for the end of its request.
     var isAwaited = false

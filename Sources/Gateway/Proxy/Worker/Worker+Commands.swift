@@ -50,6 +50,7 @@ extension Worker where E: ~Copyable {
 
     private mutating func retire(_ addresses: Set<IPAddress>, endsIdle: Bool) {
         retiring = addresses
+        takesLateClients = !addresses.isEmpty && !endsIdle
         if addresses.isEmpty { return }
         for index in clients.touchedSlots {
             let (slot, client) = (Slot(index), clients[Slot(index)])
@@ -60,8 +61,10 @@ extension Worker where E: ~Copyable {
                 endAfterResponse(slot, client)
             } else if let request = request(on: client), request.pointee.exchange.isTunnel {
                 report(.timeout(.tunnel), request)
-            } else if !client.pointee.isLate {
-                // The request of a late one is on its way; it ends with the answer.
+            } else if client.pointee.isLate {
+                // Its request is on its way.
+                endAfterResponse(slot, client)
+            } else {
                 endSoon(slot, client)
             }
         }

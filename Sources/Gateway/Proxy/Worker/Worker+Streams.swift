@@ -29,6 +29,8 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .carrying
         client.pointee.isPortable = false
         client.pointee.receivedBytes = 0
+        // Sent away at once, it would come back for each request. It leaves in a lull, or with the address.
+        if client.pointee.isLate, takesLateClients { client.pointee.session.endsAfterResponse = false }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         let head = tables.current.pointee.clients.head
         engine.carry(
@@ -85,8 +87,13 @@ extension Worker where E: ~Copyable {
 
     /// Waits for the next request on a connection of HTTP/2, or for the client to hear that it ends.
     private mutating func awaitStream(_ slot: Slot, _ carrier: UnsafeMutablePointer<ClientConnection>) {
-        let isEnding = carrier.pointee.session.endsAfterResponse
-        setTimer(.keepAlive, slot, isEnding ? options.pauses.linger : clientTimeouts.keepAlive)
+        if carrier.pointee.session.endsAfterResponse {
+            setTimer(.keepAlive, slot, options.pauses.linger)
+        } else if carrier.pointee.isLate {
+            setTimer(.lull, slot, options.pauses.lull)
+        } else {
+            setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
+        }
     }
 
     /// Has a client begin nothing new on its connection, and lose nothing that it has begun.

@@ -38,6 +38,7 @@ extension Worker where E: ~Copyable {
         case .introduction: refuseIntroduction(.timeout, slot)
         case .requestHead: report(.timeout(.request), beginRequest(.ofUnreadHead, on: slot, client))
         case .keepAlive: finishClient(slot, client)
+        case .lull: endAfterResponse(slot, client)
         case .linger: closeClient(slot, .reset)
         case .write: writeTimeout(slot, client)
         case .sign: signIsDue(client)

@@ -67,6 +67,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var introductionPace = LogPace()
     /// The addresses whose clients are to connect anew.
     var retiring: Set<IPAddress> = []
+    /// New connections to them still come to this node.
+    var takesLateClients = false
     /// The clients that are to go on elsewhere; nil mostly.
     var departure: DepartingConnections?
     /// They are let go of now.

@@ -86,6 +86,26 @@ import Testing
         #expect(throws: FrameWire.Failure.self) { try client.next(.settings, on: 9) }
     }
 
+    @Test(arguments: [true, false])
+    func aClientThatComesDuringAMoveLeavesInALullOrWithTheAddress(hasLull: Bool) throws {
+        let backend = try TestBackend(answering: { _ in "HTTP/1.1 204 No Content\r\n\r\n" })
+        let options = ProxyOptions(
+            limits: TestGateway.limits, pauses: ProxyPauses(lull: hasLull ? .milliseconds(1) : .seconds(3600)))
+        let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
+        let early = try FrameWire(gateway)
+        _ = try early.next(.settings)
+        gateway.pool.retire([gateway.address.ip], endsIdle: false)
+        _ = try early.next(.goAway)
+        let late = try FrameWire(gateway)
+        try late.request(1, FrameWire.get())
+        #expect(try late.response(1).status == 204)
+        if !hasLull {
+            #expect(!late.waiting.contains { $0.kind == .goAway })
+            gateway.pool.retire([gateway.address.ip], endsIdle: true)
+        }
+        #expect(try late.next(.goAway).number(at: 0) == 0x7fff_ffff)
+    }
+
     @Test func streamsBeyondTheLimitAreRefused() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())

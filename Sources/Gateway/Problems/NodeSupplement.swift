@@ -33,8 +33,6 @@ package struct NodeSupplement: Hashable, Sendable {
         self.newestLevel = newestLevel
     }
 
-    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
-    private static let mark: UInt8 = 0xF0
     /// Of one fact.
     private static let factBytes = 64 << 10
 
@@ -51,11 +49,9 @@ package struct NodeSupplement: Hashable, Sendable {
         case cacheSecret = 32
     }
 
-    package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }
-
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(Self.mark)
+        writer.write(NoteKind.supplement.rawValue)
         func write(_ tag: Tag, _ fact: (inout BinaryWriter) -> Void) {
             var inner = BinaryWriter()
             fact(&inner)
@@ -80,7 +76,7 @@ package struct NodeSupplement: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(Self.mark)
+        try reader.expectVersion(NoteKind.supplement.rawValue)
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)

@@ -283,8 +283,7 @@ package final class VirtualIPManager: AddressKeeper {
                     "vip: released \(address), \(reason)",
                     [.event("address-released"), .address("\(address)"), .reason("\(reason)")])
             case .resign(let reason):
-                Log.warning(
-                    "vip: resigning as leader, \(reason)", [.event("leadership-resigned"), .reason("\(reason)")])
+                reason.logResignation()
                 resignation = reason
             }
         }
@@ -318,5 +317,11 @@ package final class VirtualIPManager: AddressKeeper {
         } catch {
             if stuck.insert(address).inserted { Log.error("vip: \(error)") }
         }
+    }
+}
+
+extension VirtualIPClaim.Reason {
+    func logResignation() {
+        Log.warning("vip: resigning as leader, \(self)", [.event("leadership-resigned"), .reason("\(self)")])
     }
 }

@@ -143,8 +143,7 @@ package final class HookedAddresses: AddressKeeper {
                     "vip: releasing \(address), \(reason)",
                     [.event("address-release-begun"), .address("\(address)"), .reason("\(reason)")])
             case .resign(let reason):
-                Log.warning(
-                    "vip: resigning as leader, \(reason)", [.event("leadership-resigned"), .reason("\(reason)")])
+                reason.logResignation()
                 resignation = reason
             }
         }

@@ -227,27 +227,31 @@ final class ClusterHost: ConsensusHost {
     }
 
     func received(note: [UInt8], from node: NodeID) {
-        if LimitNote.isOne(note) { return limits.received(note, from: node) }
-        if KeyNote.isOne(note) { return tokenKeys.received(note, from: node) }
-        if EncryptionKeyNote.isOne(note) { return encryptionKeys.received(note, from: node) }
         do throws(DecodingFault) {
-            if NodeSupplement.isOne(note) {
+            switch NoteKind(of: note) {
+            case .limits: limits.received(note, from: node)
+            case .issuerKeys: tokenKeys.received(note, from: node)
+            case .encryptionKey: encryptionKeys.received(note, from: node)
+            case .supplement:
                 let supplement = try NodeSupplement(decoding: note)
                 supplements[node] = supplement
                 if sightings[node]?.report.pid == supplement.pid { sightings[node]?.supplement = supplement }
-                return
-            }
-            switch try MigrationNote(decoding: note) {
-            case .offer(let offer):
-                importer?.offered(offer, by: node)
-                recovery?.rebuilder.moved(offer, by: node)
-            case .taken(let move, let count): mover.exporter?.answered(move: move, by: node, taken: count)
-            case .withdrawn(let move): importer?.withdrawn(move: move, by: node)
-            case .shared(let records): recovery?.rebuilder.shared(records, by: node)
-            case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
+            case nil: received(try MigrationNote(decoding: note), from: node)
             }
         } catch {
             Log.debug("a note of node \(node) can not be read: \(error)")
+        }
+    }
+
+    private func received(_ note: MigrationNote, from node: NodeID) {
+        switch note {
+        case .offer(let offer):
+            importer?.offered(offer, by: node)
+            recovery?.rebuilder.moved(offer, by: node)
+        case .taken(let move, let count): mover.exporter?.answered(move: move, by: node, taken: count)
+        case .withdrawn(let move): importer?.withdrawn(move: move, by: node)
+        case .shared(let records): recovery?.rebuilder.shared(records, by: node)
+        case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
         }
     }
 

@@ -67,7 +67,7 @@ import Testing
         ]
         for note in notes {
             let bytes = note.encoded()
-            #expect(KeyNote.isOne(bytes) && !LimitNote.isOne(bytes) && !EncryptionKeyNote.isOne(bytes))
+            #expect(NoteKind(of: bytes) == .issuerKeys)
             #expect(try KeyNote(decoding: bytes) == note)
             for count in 0..<bytes.count {
                 #expect(throws: DecodingFault.self) { try KeyNote(decoding: Array(bytes[..<count])) }

@@ -76,17 +76,13 @@ package enum LimitNote: Hashable, Sendable {
     /// Follows what the sender had to tell as what it was before.
     case standing(LimitStanding)
 
-    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
-    private static let mark: UInt8 = 0xF1
     private static let version: UInt8 = 1
     /// Of one note, so that it fits.
     static let limit = 30_000
 
-    package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }
-
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(Self.mark)
+        writer.write(NoteKind.limits.rawValue)
         writer.write(Self.version)
         switch self {
         case .changes(let changes):
@@ -110,7 +106,7 @@ package enum LimitNote: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(Self.mark)
+        try reader.expectVersion(NoteKind.limits.rawValue)
         try reader.expectVersion(Self.version)
         switch try reader.read(UInt8.self) {
         case 1: self = .changes(try reader.readList("changes", limit: Self.limit))

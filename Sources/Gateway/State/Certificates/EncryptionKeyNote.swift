@@ -8,14 +8,9 @@ package enum EncryptionKeyNote: Hashable, Sendable {
     case ask(UInt64)
     case give(SealingKey)
 
-    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
-    private static let mark: UInt8 = 0xF2
-
-    package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }
-
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(Self.mark)
+        writer.write(NoteKind.encryptionKey.rawValue)
         switch self {
         case .ask(let id):
             writer.write(UInt8(1))
@@ -29,7 +24,7 @@ package enum EncryptionKeyNote: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(Self.mark)
+        try reader.expectVersion(NoteKind.encryptionKey.rawValue)
         switch try reader.read(UInt8.self) {
         case 1: self = .ask(try reader.read())
         case 2:

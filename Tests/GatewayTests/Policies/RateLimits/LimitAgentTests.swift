@@ -61,7 +61,7 @@ import Testing
         ]
         for note in notes {
             let bytes = note.encoded()
-            #expect(LimitNote.isOne(bytes) && !NodeSupplement.isOne(bytes))
+            #expect(NoteKind(of: bytes) == .limits)
             #expect(try LimitNote(decoding: bytes) == note)
             for count in 0..<bytes.count {
                 #expect(throws: DecodingFault.self) { try LimitNote(decoding: Array(bytes[..<count])) }

@@ -19,15 +19,11 @@ package enum KeyNote: Hashable, Sendable {
     /// - Parameter keys: the last good ones.
     case answer(url: String, IssuerKeys.Entry?, KeyOutcome)
 
-    /// In the place of the version of a `MigrationNote`, whose versions are all below it.
-    private static let mark: UInt8 = 0xF3
     private static let version: UInt8 = 1
-
-    package static func isOne(_ note: [UInt8]) -> Bool { note.first == mark }
 
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
-        writer.write(Self.mark)
+        writer.write(NoteKind.issuerKeys.rawValue)
         writer.write(Self.version)
         switch self {
         case .want(let url):
@@ -44,7 +40,7 @@ package enum KeyNote: Hashable, Sendable {
 
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
-        try reader.expectVersion(Self.mark)
+        try reader.expectVersion(NoteKind.issuerKeys.rawValue)
         try reader.expectVersion(Self.version)
         let kind = try reader.read(UInt8.self)
         let url = try reader.readText("URL", limit: IssuerKeys.Limit.urlBytes)

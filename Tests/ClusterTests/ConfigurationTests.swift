@@ -3,9 +3,9 @@ import Posix
 import Testing
 
 extension ClusterTests {
-    @Suite struct ConfigurationTests {
+    @Suite(SharedCluster()) struct ConfigurationTests {
         @Test func sixMistakesGiveSixLinesAndChangeNothing() throws {
-            let cluster = try TestCluster()
+            let cluster = try SharedCluster.get()
             let before = try #require(cluster.status()).revision
             let broken = """
                 {
@@ -24,17 +24,16 @@ extension ClusterTests {
         }
 
         @Test func aGoodFileIsSeenByAllNodes() throws {
-            let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            let cluster = try SharedCluster.get()
             let before = try #require(cluster.status()).revision
-            #expect(try cluster.applyGatewayFile(comment: "good").status == 0)
+            #expect(try cluster.applyGatewayFile(comment: "for all").status == 0)
             for id in 1...3 {
                 #expect(eventually { cluster.status(of: id)?.revision == before + 1 ? true : nil } == true)
             }
         }
 
         @Test func oneCommandTakesAChangeBackOnAllNodes() throws {
-            let cluster = try TestCluster()
+            let cluster = try SharedCluster.get()
             #expect(try cluster.applyGatewayFile(comment: "good").status == 0)
             #expect(try cluster.applyGatewayFile(comment: "regretted").status == 0)
             let before = try #require(cluster.status()).revision
@@ -77,9 +76,10 @@ extension ClusterTests {
         }
 
         @Test func anOlderRevisionIsRefused() throws {
-            let cluster = try TestCluster()
-            #expect(try cluster.applyGatewayFile(comment: "one", ifRevision: 1).status == 0)
-            let (status, output) = try cluster.applyGatewayFile(comment: "two", ifRevision: 1)
+            let cluster = try SharedCluster.get()
+            let before = try #require(cluster.status()).revision
+            #expect(try cluster.applyGatewayFile(comment: "one", ifRevision: before).status == 0)
+            let (status, output) = try cluster.applyGatewayFile(comment: "two", ifRevision: before)
             #expect(status == 1 && output.contains("revision"), "\(output)")
             #expect(try cluster.run(["config", "show"]).output.contains("// one"))
         }

@@ -1,0 +1,100 @@
+import Gateway
+import Posix
+import Testing
+
+extension CacheFlowTests {
+    @Test(arguments: EngineBench.engines) func longPagesArriveWholeFromMemory(engine: EngineChoice) throws {
+        if engine == .ioUring, RingEngine.obstacle() != nil { return }
+        let body = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
+        let backend = try TestBackend { wire, backend in
+            backend.record(try wire.message())
+            try wire.send("HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nConnection: close\r\n\r\n")
+            try wire.send(body)
+        }
+        let gateway = try Self.gateway(backend)
+        #expect(try gateway.connect().get().body == body)
+        let clients = try (0..<4).map { _ in try gateway.connect(receiveBuffer: 4096) }
+        for client in clients { try client.send(Wire.get + Wire.get) }
+        for client in clients + clients {
+            let response = try client.message()
+            #expect(response.body == body && response["Content-Length"] == "900000")
+        }
+        #expect(backend.requests.count == 1)
+        #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })
+    }
+
+    @Test func streamsOfHTTP2GetThemToo() throws {
+        let body = String(repeating: "0123456789", count: 30_000)
+        let backend = try TestBackend(answering: { _ in
+            "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: \(body.utf8.count)\r\n\r\n\(body)"
+        })
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.routes[0].behavior.cache = CachePolicy()
+        let client = try FrameWire(try TestGateway(configuration, takesHTTP2: true))
+        for stream in [UInt32(1), 3, 5] {
+            try client.request(stream, FrameWire.get())
+            #expect(try client.response(stream).text == body)
+        }
+        #expect(backend.requests.count == 1)
+    }
+
+    /// Each client gets what it can read, and each form is made once.
+    @Test func compressedPagesAreKeptAsTheyAre() throws {
+        let page = (0..<200).map { "<p>Paragraph \($0)</p>\n" }.joined()
+        let bench = try Self.bench(
+            "Cache-Control: max-age=60\r\nContent-Type: text/html\r\nETag: \"a\"\r\n", compression: CompressionPolicy(),
+            body: page)
+        for _ in 0..<2 {
+            for coding in ["br", "gzip", nil] {
+                let response = try bench.ask("/", fields: coding.map { ["Accept-Encoding: \($0)"] } ?? [])
+                #expect(response["Content-Encoding"] == coding && response["Vary"] == "Accept-Encoding")
+                #expect(response["ETag"] == (coding == nil ? "\"a\"" : "W/\"a\""))
+                #expect(DecodedBody.of(response.body, coding) == Array(page.utf8))
+            }
+        }
+        #expect(bench.backend.requests.count == 3)
+        #expect(bench.gateway.pool.statistics.compressedFrom == UInt64(2 * page.utf8.count))
+        #expect(try bench.ask("/", fields: ["Accept-Encoding: br", "Range: bytes=0-1"]).text == "<p")
+    }
+
+    @Test func longerBodiesThanItTakesAreNotKept() throws {
+        for framing in [
+            "Content-Length: 10\r\n\r\n0123456789", "Transfer-Encoding: chunked\r\n\r\na\r\n0123456789\r\n0\r\n\r\n",
+        ] {
+            let bench = try RouteBench(
+                RouteBehavior(cache: CachePolicy(objectBytes: 9)), answering: "Cache-Control: max-age=60\r\n\(framing)")
+            for _ in 0..<2 { #expect(try bench.ask("/").text == "0123456789") }
+            #expect(bench.backend.requests.count == 2)
+        }
+    }
+
+    /// Ten times as much as there is room for.
+    @Test func memoryHasAnEnd() throws {
+        let store = AnswerStore(limit: 200_000)
+        let backend = try TestBackend(answering: { _ in
+            "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 2000\r\n\r\n\(String(repeating: "a", count: 2000))"
+        })
+        let gateway = try Self.gateway(backend, cache: store)
+        let client = try gateway.connect()
+        for number in 0..<1000 {
+            #expect(try client.get("/\(number * 7919 % 1000)").body.count == 2000)
+            #expect(store.byteCount <= 200_000)
+        }
+        #expect(store.answerCount > 30)
+        store.purge(.all)
+        #expect(store.byteCount == 0 && store.answerCount == 0)
+    }
+
+    /// Answers on their way may take half of the memory.
+    @Test func whatIsOnItsWayHasAnEndToo() throws {
+        let backend = try TestBackend(answering: { _ in
+            "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 2000\r\n\r\n\(String(repeating: "a", count: 2000))"
+        })
+        for (limit, requests) in [(3900, 2), (100_000, 3)] {
+            let gateway = try Self.gateway(backend, cache: AnswerStore(limit: limit))
+            let client = try gateway.connect()
+            for _ in 0..<2 { #expect(try client.get().body.count == 2000) }
+            #expect(backend.requests.count == requests)
+        }
+    }
+}

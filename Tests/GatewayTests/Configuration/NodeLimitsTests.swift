@@ -6,6 +6,11 @@ import Testing
         #expect(NodeLimits.standard.fitting(1 << 20, workers: 8) == .standard)
     }
 
+    @Test func clientsGetWhatBackendsMayNotUse() {
+        let limits = NodeLimits(backendConnections: 1000).fitting(20_000, workers: 1)
+        #expect(limits.connections == 17_960 && limits.backendConnections == 1000)
+    }
+
     /// However few there are, something is left for operators, other nodes and backends.
     @Test(arguments: [64, 1024, 4096, 65_536])
     func clientsLeaveRoomForTheRest(descriptors: Int) {

@@ -4,6 +4,8 @@ SWIFT ?= swift
 # Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
 LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
 RELEASE = -c release $(LINES_ONLY)
+# The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
+BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
 PRODUCT = $(CURDIR)/.build/release/gwnode
 # From a folder that has only the archive of the C++ runtime, the linker takes that.
 ARCHIVES = $(CURDIR)/.build/archives
@@ -51,7 +53,7 @@ archives:
 	ln -sf $$(clang -print-file-name=libstdc++.a) $(ARCHIVES)/libstdc++.a
 
 build: archives
-	$(SWIFT) build $(RELEASE) --product gwnode
+	$(BUILD) $(RELEASE) --product gwnode
 
 demo: build
 	$(PRODUCT) demo --base-port $(BASE_PORT)
@@ -61,7 +63,7 @@ check: archives
 	$(CHECK) --skip "ClusterTests|NetworkTests"
 
 build-tests: archives write-mutants
-	$(SWIFT) build $(RELEASE) --build-tests
+	$(BUILD) $(RELEASE) --build-tests
 
 # The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
 # they work, so that two parts go side by side, the longest first. Networks come behind units, beside which guards would
@@ -124,11 +126,11 @@ soak:
 
 # Before what uses it, as two builds in one folder would wait for each other.
 write-mutants:
-	$(SWIFT) build $(RELEASE) --product write-mutants
+	$(BUILD) $(RELEASE) --product write-mutants
 
 mutants: write-mutants
 	.build/release/write-mutants $(CURDIR) $(CURDIR)/.build-mutants
-	nice $(SWIFT) build $(RELEASE) --package-path .build-mutants --product hunt
+	nice env $(BUILD) $(RELEASE) --package-path .build-mutants --product hunt
 	.build-mutants/.build/release/hunt list | nice xargs -n 1 -P $$(nproc) .build-mutants/.build/release/hunt
 
 format:

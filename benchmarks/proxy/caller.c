@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <nghttp2/nghttp2.h>
+#include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -216,6 +217,8 @@ static void hear(struct connection *connection) {
     if (count > 0) return tell(connection);
     if (connection->tls != NULL && SSL_get_error(connection->tls, count) == SSL_ERROR_WANT_READ) return;
     demand(connection->tls != NULL, "backend");
+    // The error would be taken for one of the next connection.
+    ERR_clear_error();
     // Answers to it may still come, so that its session stays.
     connection->is_gone = 1;
     close(connection->socket);

@@ -4,8 +4,10 @@ import os, re, resource, socket, subprocess, sys, tempfile
 from scenarios import BESIDE, BULK, ONLY, SCENARIOS, SECURED, STREAMS
 
 LOAD_PROCESSOR = "0"
-# Fewer where a process may not open so many files: gateways keep as many again for backends.
-IDLE_CONNECTIONS = min(10_000, resource.getrlimit(resource.RLIMIT_NOFILE)[1] * 9 // 20)
+BACKEND_CONNECTIONS = 4096
+# Fewer where a process may not open so many files: gateways keep some for backends, and for themselves.
+OPEN_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+IDLE_CONNECTIONS = min(10_000, max(OPEN_FILES - BACKEND_CONNECTIONS - 2048, OPEN_FILES // 4))
 
 
 def wrk(proxy, scenario, seconds):

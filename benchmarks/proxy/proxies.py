@@ -56,6 +56,8 @@ def start_backend(directory, address=None):
     calls_port = free_port()
     calls = (f"server {{ listen 127.0.0.1:{calls_port} http2 backlog=4096; root {directory}/www; "
              "default_type application/grpc; add_trailer grpc-status 0; "
+             # caller.c connects once, long before its turn.
+             "client_header_timeout 1d; keepalive_timeout 1d; keepalive_time 1d; "
              "location / { error_page 405 =200 /answer; try_files /answer =404; } }")
     backend = nginx(directory, "backend", port, PROXY_PROCESSOR, {"body": body, "more": calls})
     backend.calls_port = calls_port
@@ -208,12 +210,14 @@ def start_envoy(directory, backend, calls, binary, policies=()):
                    "--use-dynamic-base-id"], secure_port)
 
 
-def start_caddy(directory, backend, binary, policy=""):
-    port = free_port()
+def start_caddy(directory, backend, binary, policy="", calls=None):
+    port, secure_port = free_port(), free_port()
+    site = (f"  bind 127.0.0.1\n{policy}  reverse_proxy 127.0.0.1:{backend} {{\n    transport http {{\n"
+            "      keepalive_idle_conns_per_host 1024\n    }\n  }\n")
+    service = f"  reverse_proxy /bench.Calls/* h2c://127.0.0.1:{calls}\n" if calls else ""
     open(f"{directory}/Caddyfile", "w").write(
-        f"{{\n  admin off\n  auto_https off\n}}\nhttp://:{port} {{\n  bind 127.0.0.1\n{policy}"
-        f"  reverse_proxy 127.0.0.1:{backend} {{\n    transport http {{\n      keepalive_idle_conns_per_host 1024\n"
-        "    }\n  }\n}\n")
+        f"{{\n  admin off\n  auto_https off\n  default_sni localhost\n}}\nhttp://:{port} {{\n{site}}}\n"
+        f"https://:{secure_port} {{\n  tls {directory}/bench.crt {directory}/bench.key\n{service}{site}}}\n")
     return Server("caddy", port, PROXY_PROCESSOR,
                   ["env", "GOMAXPROCS=1", f"HOME={directory}", binary, "run", "--config", f"{directory}/Caddyfile",
-                   "--adapter", "caddyfile"])
+                   "--adapter", "caddyfile"], secure_port)

@@ -58,7 +58,7 @@ STREAMS_ALONE = ["keeper", "floor-calls"]
 SECURED = ["tls", "tls1m", "handshake", *STREAMS]
 # It has one call a connection to the backend, and fails some of so many.
 ONLY["nginx"] = [name for name in SCENARIOS if name != "grpc"]
-ONLY["envoy"] = [name for name in SCENARIOS if name in STREAMS or name not in [*SECURED, *BESIDE]]
+ONLY["envoy"] = ONLY["caddy"] = [name for name in SCENARIOS if name in STREAMS or name not in [*SECURED, *BESIDE]]
 # Threshold name: scenario, measure, peers of which the best counts. With `_epoll` before the peer: the epoll engine.
 RATIOS = {
     "cpu64_haproxy": ("cpu64", "cpu", ["haproxy"]),
@@ -83,9 +83,11 @@ RATIOS = {
     "h2_haproxy": ("h2", "cpu", ["haproxy"]),
     "h2_nginx": ("h2", "cpu", ["nginx"]),
     "h2_envoy": ("h2", "cpu", ["envoy"]),
-    "h2_1m_best": ("h2_1m", "cpu", ["haproxy", "nginx", "envoy"]),
+    "h2_caddy": ("h2", "cpu", ["caddy"]),
+    "h2_1m_best": ("h2_1m", "cpu", ["haproxy", "nginx", "envoy", "caddy"]),
     "grpc_haproxy": ("grpc", "cpu", ["haproxy"]),
     "grpc_envoy": ("grpc", "cpu", ["envoy"]),
+    "grpc_caddy": ("grpc", "cpu", ["caddy"]),
     "rss10k_nginx": ("idle", "rss", ["nginx"]),
     "rss10k_h2_keeper": ("idle_h2", "rss", ["keeper"]),
 }

@@ -71,26 +71,25 @@ class Grpclib:
         self.loop = asyncio.new_event_loop()
         self.channel = self.loop.run_until_complete(connect())
 
-    def run(self, name: str, steps: Callable[[Any], Any], timeout: float = SECONDS) -> Any:  # noqa: ANN401
+    async def attempt(self, name: str, steps: Callable[[Any], Any], seconds: float) -> object:
         kinds = {"Parts": UnaryStreamMethod, "Join": StreamUnaryMethod, "Talk": StreamStreamMethod}
         method: Any = kinds.get(name, UnaryUnaryMethod)(self.channel, f"/test.Calls/{name}", bytes, bytes)
+        stream = method.open(timeout=seconds)
+        try:
+            async with stream:
+                return await steps(stream)
+        except GRPCError as error:
+            # Where it has closed the connection, it makes up an error of what had come.
+            if isinstance(error.__context__, StreamTerminatedError):
+                raise error.__context__ from None
+            reason = (stream.trailing_metadata or {}).get("x-reason")
+            raise CallError(error.status.name, error.message, reason) from error
 
-        async def call() -> object:
-            stream = method.open(timeout=timeout)
-            try:
-                async with stream:
-                    return await steps(stream)
-            except GRPCError as error:
-                # Where it has closed the connection, it makes up an error of what had come.
-                if isinstance(error.__context__, StreamTerminatedError):
-                    raise error.__context__ from None
-                reason = (stream.trailing_metadata or {}).get("x-reason")
-                raise CallError(error.status.name, error.message, reason) from error
-
+    def run(self, name: str, steps: Callable[[Any], Any], timeout: float = SECONDS) -> Any:  # noqa: ANN401
         deadline = time.monotonic() + SECONDS
         while True:
             try:
-                return self.loop.run_until_complete(call())
+                return self.loop.run_until_complete(self.attempt(name, steps, timeout))
             except ConnectionRefusedError:
                 # It has no wait_for_ready.
                 if time.monotonic() > deadline:

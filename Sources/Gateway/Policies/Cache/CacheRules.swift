@@ -15,6 +15,8 @@ struct CacheRules {
     let standardLifetime: Int64
     /// Fields of requests that the key has.
     private let headers: UnsafeBufferPointer<UnsafeRawBufferPointer>
+    /// Fields in which the gateway tells backends of one client.
+    private let told: FieldNames
     private let hasQuery: Bool
     private let ignoresCookies: Bool
 
@@ -27,8 +29,34 @@ struct CacheRules {
         objectBytes = policy.objectBytes
         standardLifetime = Int64(policy.lifetime.seconds)
         headers = memory.copy(policy.key.headers.map { memory.copy($0.lowercased()) })
+        let own: [RequestText.Piece] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
+        let lines = (behavior.requestHeaders.set + behavior.requestHeaders.add).filter { line in
+            line.value.pieces.contains { own.contains($0) }
+        }
+        told = FieldNames(Self.toldOfAll + lines.map(\.name), in: memory)
         hasQuery = policy.key.query
         ignoresCookies = policy.ignoreCookies
+    }
+
+    private static let toldOfAll = ["X-Real-IP", "X-Forwarded-For", "Forwarded", "X-Client-Certificate-Subject"]
+
+    /// Whether an answer was chosen by what the gateway says of its client. Requests come without that, so they would all be
+    /// taken for the same.
+    func isChosenByOwnField(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ access: AccessRules?
+    ) -> Bool {
+        func isOwn(_ name: ByteSlice, _ text: UnsafeRawBufferPointer) -> Bool {
+            told.contains(name, of: text) || access?.statements.contains(name, of: text) == true
+        }
+        for name in headers where isOwn(ByteSlice(offset: 0, count: name.count), name) { return true }
+        for index in 0..<head.fieldCount where source.equals(fields[index].name, "vary") {
+            let list = fields[index].value
+            var position = list.start
+            while let element = ListElements.next(source.bytes, at: &position, to: list.end) {
+                if isOwn(element, source) { return true }
+            }
+        }
+        return false
     }
 
     /// Keeps apart what different routes and upstreams answer for the same address.

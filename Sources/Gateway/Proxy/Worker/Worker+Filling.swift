@@ -21,8 +21,9 @@ extension Worker where E: ~Copyable {
         else { return }
         // All compressors are in use: others get it smaller.
         let isMakeshift = request.pointee.compression == .varies && request.pointee.coding != nil
+        let access = request.pointee.plan?.pointee.access?.pointee
         let isKept =
-            !isMakeshift
+            !isMakeshift && !rules.isChosenByOwnField(head, source, fields, access)
             && filling.take(
                 head, source, fields, by: rules.terms, request.pointee.compression, at: seconds,
                 keepsLength: request.pointee.pipe?.pointee.encoder == nil)

@@ -139,6 +139,38 @@ import Testing
         #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
     }
 
+    @Test(arguments: ["X-Real-IP", "X-Client"], [false, true])
+    func pagesChosenByWhatTheGatewaySaysAreNotKept(name: String, isInKey: Bool) throws {
+        let behavior = RouteBehavior(
+            requestHeaders: HeaderEdits(set: [.line("X-Client", "{client}")]),
+            cache: CachePolicy(key: CachePolicy.Key(headers: isInKey ? [name] : [])))
+        let vary = isInKey ? "" : "Vary: Origin, \(name)\r\n"
+        let bench = try RouteBench(
+            behavior, answering: "Cache-Control: max-age=60\r\n\(vary)Content-Length: 2\r\n\r\nok")
+        let clients = ["192.0.2.1", "192.0.2.2"]
+        for client in clients { _ = try bench.ask("/", fields: ["X-Forwarded-For: \(client)"]) }
+        #expect(bench.backend.requests.compactMap { $0[name] } == clients)
+    }
+
+    @Test func pagesChosenByTheConsumerAreNotKept() throws {
+        let backend = try TestBackend(answering: { request in
+            let fields = "Cache-Control: public, max-age=60\r\nVary: X-User\r\nContent-Length: 1\r\n"
+            return "HTTP/1.1 200 OK\r\n\(fields)\r\n\(request["X-User"] ?? "-")"
+        })
+        let judge = try TestBackend(answering: { request in
+            "HTTP/1.1 200 OK\r\nX-User: \(request["Cookie"] ?? "-")\r\nContent-Length: 0\r\n\r\n"
+        })
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.upstreams.append(
+            Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
+        configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")], cache: CachePolicy())
+        let terms = ForwardTerms(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: RequestText("/start"))
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
+        let gateway = try TestGateway(configuration)
+        let client = try gateway.connect()
+        for user in ["a", "b"] { #expect(try client.get(fields: "Cookie: \(user)\r\n").text == user) }
+    }
+
     @Test func onlyPublicPagesAreForThoseWhoSayWhoTheyAre() throws {
         for (control, isShared) in [("max-age=60", false), ("public, max-age=60", true), ("s-maxage=60", true)] {
             let bench = try Self.bench("Cache-Control: \(control)\r\n")

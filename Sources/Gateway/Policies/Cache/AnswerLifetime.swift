@@ -46,7 +46,7 @@ package struct AnswerLifetime: Equatable {
             case 7 where isNamed("expires"): expires = moment(field, source) ?? .min
             case 10 where isNamed("set-cookie"): return nil
             case 13 where isNamed("cache-control"): general.take(field.value, of: source)
-            case 17 where isNamed("cdn-cache-control"):
+            case 17 where isNamed("cdn-cache-control") && !field.value.isEmpty:
                 isTargeted = true
                 targeted.take(field.value, of: source)
             case _: break
@@ -54,7 +54,7 @@ package struct AnswerLifetime: Equatable {
         }
         // RFC 9213: a field for caches like this one counts in place of those for all.
         let directives = isTargeted ? targeted : general
-        let isShared = isTargeted || directives.isPublic || directives.sharedMaximumAge != nil
+        let isShared = directives.isPublic || directives.sharedMaximumAge != nil
         guard !directives.forbidsStoring, !directives.needsValidation, isShared || !isPersonal else {
             return nil
         }

@@ -82,6 +82,10 @@ import Testing
         Case(section: "9213 2.2", answer: "Cache-Control: no-store\r\nCDN-Cache-Control: max-age=60", isKept: true),
         Case(section: "9213 2.2", answer: "Cache-Control: max-age=60\r\nCDN-Cache-Control: no-store", isKept: false),
         Case(section: "9213 2.2", answer: "Expires: \(future)\r\nCDN-Cache-Control: public", isKept: false),
+        Case(section: "9213 2.1", answer: "Cache-Control: max-age=60\r\nCDN-Cache-Control: ", isKept: true),
+        Case(section: "9213 2.2", answer: "CDN-Cache-Control: max-age=60", first: ["Authorization: a"], isKept: false),
+        Case(section: "9213 2.2", answer: "CDN-Cache-Control: max-age=60", first: ["Cookie: a=1"], isKept: false),
+        Case(section: "9213 2.2", answer: "CDN-Cache-Control: s-maxage=60", first: ["Cookie: a=1"], isKept: true),
         // A stale answer while the backend fails.
         Case(section: "5861 4", answer: "Cache-Control: max-age=60, stale-if-error=60\r\nAge: 60", isKept: false),
     ]

@@ -23,7 +23,9 @@ struct CacheRules {
     /// - Parameter targets: of the route's upstreams.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: PlanMemory) {
         let behavior = route.behavior
-        self.route = StableHash.hash("\(route.label) \(behavior.rewrite) \(behavior.requestHeaders)")
+        // What was kept under another key is not for the same clients.
+        let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
+        self.route = StableHash.hash("\(route.label) \(behavior.rewrite) \(behavior.requestHeaders) \(key)")
         self.targets = memory.copy(
             zip(route.upstreams, targets).map { Target(place: $1, hash: StableHash.hash($0)) })
         objectBytes = policy.objectBytes

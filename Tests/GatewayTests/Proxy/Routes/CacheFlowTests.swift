@@ -195,6 +195,19 @@ import Testing
         #expect(bench.backend.requests.map(\.startLine) == ["GET /?a HTTP/1.1", "GET / HTTP/1.1"])
     }
 
+    @Test func anotherKeyHasOtherPages() throws {
+        let backend = try TestBackend(answering: { request in
+            "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 1\r\n\r\n\(request["X-Tenant"] ?? "-")"
+        })
+        let gateway = try Self.gateway(backend)
+        #expect(try gateway.connect().get(fields: "X-Tenant: 1\r\n").text == "1")
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.routes[0].behavior.cache = CachePolicy(key: CachePolicy.Key(headers: ["X-Tenant"]))
+        gateway.publish(configuration)
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        #expect(try gateway.connect().get(fields: "X-Tenant: 2\r\n").text == "2")
+    }
+
     // Stale answers.
 
     @Test func aStalePageIsConfirmedByTheBackend() throws {

@@ -15,6 +15,8 @@ final class StoredResource: @unchecked Sendable {
     /// Its answers can not be kept, so that until then nobody waits for them. The same for those who say who they are.
     fileprivate var passedUntil = Instant.zero
     fileprivate var passedUntilForPersons = Instant.zero
+    /// The backend has failed, so that until then stale answers stand in without a question.
+    fileprivate var failedUntil = Instant.zero
     /// Answers of it were kept, so that it is worth asking another node for them.
     fileprivate var wasKept = false
     /// Until then no other node is asked: it has just brought an answer that some have no use for, or none.
@@ -69,7 +71,9 @@ struct AnswerShelf: @unchecked Sendable {
         let stale = question.isNodes ? nil : known
         let passedUntil = question.isPersonal ? resource.passedUntilForPersons : resource.passedUntil
         if now < passedUntil {
-            guard let stale, stale.rest(at: now) + stale.lifetime.ifError > 0 else { return .pass }
+            guard now < resource.failedUntil, let stale, stale.rest(at: now) + stale.lifetime.ifError > 0 else {
+                return .pass
+            }
             return .answer(stale)
         }
         // Who says who they are wait only for what all may have.
@@ -141,13 +145,16 @@ struct AnswerShelf: @unchecked Sendable {
     /// Ends a request for an answer, which is kept if there is one.
     /// - Parameters:
     ///   - pause: for which others are not to wait for such an answer.
+    ///   - isFailure: the backend has failed.
     ///   - solitude: for which no other node is to be asked for it.
     /// - Returns: those who have waited.
     mutating func end(
-        _ filling: Filling, with answer: StoredAnswer?, pause: Nanoseconds, solitude: Nanoseconds, at now: Instant
+        _ filling: Filling, with answer: StoredAnswer?, pause: Nanoseconds, isFailure: Bool, solitude: Nanoseconds,
+        at now: Instant
     ) -> [PausedRequest] {
         let resource = filling.resource
         resource.fetchedHereUntil = max(resource.fetchedHereUntil, now + solitude)
+        if isFailure { resource.failedUntil = now + pause }
         resource.fillings.removeAll { $0 === filling }
         if resources[resource.hash] === resource {
             if let answer, !filling.isVoid {

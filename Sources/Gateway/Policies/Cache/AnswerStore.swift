@@ -66,13 +66,13 @@ package final class AnswerStore: @unchecked Sendable {
 
     /// See `AnswerShelf.end`.
     package func end(
-        _ filling: Filling, with answer: StoredAnswer? = nil, pause: Nanoseconds = .zero,
+        _ filling: Filling, with answer: StoredAnswer? = nil, pause: Nanoseconds = .zero, isFailure: Bool = false,
         solitude: Nanoseconds = .zero, at now: Instant
     ) -> [PausedRequest] {
         drafted.subtract(filling.countedBytes, ordering: .relaxed)
         filling.countedBytes = 0
         let waiters = onShelf(of: filling.resource.hash) {
-            $0.end(filling, with: answer, pause: pause, solitude: solitude, at: now)
+            $0.end(filling, with: answer, pause: pause, isFailure: isFailure, solitude: solitude, at: now)
         }
         if isFull { makeRoom() }
         return waiters

@@ -150,7 +150,8 @@ extension Worker where E: ~Copyable {
         let failure = request.pointee.exchange.failure
         let isBackends = failure != nil && failure != .clientGone && failure != .clientTooSlow
         // Those who wait ask one by one when only a client has gone, and all at once when the backend failed.
-        endFilling(request, pause: isBackends ? .seconds(1) : .zero)
+        endFilling(
+            request, pause: isBackends ? .seconds(1) : .zero, isFailure: isBackends && (failure?.status ?? 0) >= 500)
         releaseAnswer(of: request)
         request.pointee.cacheUse = .none
     }

@@ -27,7 +27,9 @@ extension Worker where E: ~Copyable {
             && filling.take(
                 head, source, fields, by: rules.terms, request.pointee.compression, at: seconds,
                 keepsLength: request.pointee.pipe?.pointee.encoder == nil)
-        guard isKept else { return endFilling(request, pause: Self.pauseAfterPass) }
+        guard isKept else {
+            return endFilling(request, pause: Self.pauseAfterPass, isFailure: head.traits.status >= 500)
+        }
         if request.pointee.pipe == nil { request.pointee.pipe = pipes.take(nil, level: 0, length: nil) }
         guard let pipe = request.pointee.pipe else { return endFilling(request, pause: .zero) }
         pipe.pointee.keepsBody = true
@@ -67,12 +69,13 @@ extension Worker where E: ~Copyable {
 
     /// - Parameter pause: for which others do not wait for such an answer.
     mutating func endFilling(
-        _ request: UnsafeMutablePointer<Request>, with answer: StoredAnswer? = nil, pause: Nanoseconds
+        _ request: UnsafeMutablePointer<Request>, with answer: StoredAnswer? = nil, pause: Nanoseconds,
+        isFailure: Bool = false
     ) {
         let course = courses + Int(request.pointee.slot.index)
         guard let filling = course.pointee.filling?.takeRetainedValue() else { return }
         course.pointee.filling = nil
-        tell(options.cache.end(filling, with: answer, pause: pause, at: now))
+        tell(options.cache.end(filling, with: answer, pause: pause, isFailure: isFailure, at: now))
     }
 
     /// What they have waited for is there, or will not come. Whoever is not reached goes on when its patience ends.

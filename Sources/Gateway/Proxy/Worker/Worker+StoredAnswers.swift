@@ -175,7 +175,7 @@ extension Worker where E: ~Copyable {
         guard request.pointee.cacheUse == .stale, request.pointee.exchange.answer.isBackendsFault,
             isUsableAfterError(request)
         else { return false }
-        endFilling(request, pause: .seconds(1))
+        endFilling(request, pause: .seconds(1), isFailure: true)
         giveUpWaiting(request)
         request.pointee.timer = .none
         request.pointee.exchange.standIn()

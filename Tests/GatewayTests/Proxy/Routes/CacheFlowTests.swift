@@ -247,6 +247,19 @@ import Testing
         #expect(try client.get().text == "page")
     }
 
+    @Test func aPageThatIsGoneDoesNotComeBack() throws {
+        let numbers = Numbers()
+        let backend = try TestBackend(answering: { _ in
+            numbers.next() == 1
+                ? "HTTP/1.1 200 OK\r\nCache-Control: max-age=1, stale-if-error=600\r\nContent-Length: 4\r\n\r\npage"
+                : "HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\n\r\ngone"
+        })
+        let gateway = try Self.gateway(backend)
+        let client = try gateway.connect()
+        while try client.get().status == 200 {}
+        #expect(try client.get().status == 404)
+    }
+
     // One request for many.
 
     @Test func oneRequestBringsThePageForAll() throws {

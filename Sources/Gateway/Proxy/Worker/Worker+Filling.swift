@@ -3,7 +3,7 @@ import Posix
 /// Answers of backends on their way into the cache.
 extension Worker where E: ~Copyable {
     /// For which nobody waits for the answer of another request after one that could not be kept.
-    private static var pauseAfterPass: Nanoseconds { .seconds(10) }
+    static var pauseAfterPass: Nanoseconds { .seconds(10) }
 
     /// Decides whether an answer is kept, and forgets what a change has made wrong.
     /// - Parameter head: as the backend sent it.

@@ -165,7 +165,7 @@ extension Worker where E: ~Copyable {
             head: StoredHead.copy(all, merged, fields), status: answer.status, body: answer.body,
             lifetime: lifetime ?? AnswerLifetime(), at: now, scope: answer.scope, coding: answer.coding,
             selecting: answer.selecting, compression: answer.compression)
-        endFilling(request, with: lifetime == nil ? nil : refreshed, pause: .zero)
+        endFilling(request, with: lifetime == nil ? nil : refreshed, pause: Self.pauseAfterPass)
         releaseAnswer(of: request)
         course.pointee.answer = .passRetained(refreshed)
     }

@@ -231,6 +231,19 @@ import Testing
         #expect(backend.requests.count == 2 && backend.connectionCount == 1)
     }
 
+    @Test func nobodyWaitsForAConfirmationThatIsNotKept() throws {
+        let backend = try TestBackend(answering: { request in
+            request["If-None-Match"] == nil
+                ? "HTTP/1.1 200 OK\r\nCache-Control: max-age=1\r\nETag: \"a\"\r\nContent-Length: 4\r\n\r\npage"
+                : "HTTP/1.1 304 Not Modified\r\nSet-Cookie: a=1\r\n\r\n"
+        })
+        let gateway = try Self.gateway(backend)
+        let client = try gateway.connect()
+        while try client.get()["Set-Cookie"] == nil {}
+        let response = try client.get()
+        #expect(response.text == "page" && response["Cache-Status"] == "gwnode; fwd=bypass")
+    }
+
     @Test func aStalePageStandsInForAFailure() throws {
         let numbers = Numbers()
         let backend = try TestBackend(answering: { _ in

@@ -193,11 +193,17 @@ struct AnswerShelf: @unchecked Sendable {
     }
 
     mutating func purge(_ purge: CachePurge) {
+        var prefix: [UInt8] = []
+        // Resources have their paths in the normal form.
+        if case .path(let path, _) = purge, !path.isEmpty { prefix = PathNormalizer.normalForm(of: path) }
+        if prefix.last == .slash { prefix.removeLast() }
         for resource in places.reversed() {
             switch purge {
             case .all: remove(resource)
-            case .path(let path, let host):
-                guard resource.isBelow(path), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true else { break }
+            case .path(_, let host):
+                guard resource.isBelow(prefix), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true else {
+                    break
+                }
                 // What was kept is known to be worth keeping, until the next purge.
                 if resource.answers.isEmpty, resource.fillings.isEmpty {
                     remove(resource)
@@ -225,8 +231,7 @@ struct AnswerShelf: @unchecked Sendable {
 
 extension StoredResource {
     /// Whether a path leads to it, in whole segments.
-    fileprivate func isBelow(_ prefix: String) -> Bool {
-        let prefix = prefix == "/" ? [] : Array(prefix.utf8)
+    fileprivate func isBelow(_ prefix: [UInt8]) -> Bool {
         guard path.starts(with: prefix) else { return false }
         return path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/")
     }

@@ -346,6 +346,17 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        ("/caf%C3%A9", "/café"), ("/caf%c3%a9", "/caf%c3%a9"), ("/%7Eanna", "/%7Eanna"), ("/a//b", "/a//b"),
+    ])
+    func aPathIsPurgedInAnySpelling(target: String, path: String) throws {
+        let bench = try Self.bench()
+        for _ in 0..<2 { _ = try bench.ask(target) }
+        bench.gateway.pool.cache.purge(.path(path, host: nil))
+        _ = try bench.ask(target)
+        #expect(bench.backend.requests.count == 2)
+    }
+
     @Test func whatIsPurgedIsAskedForAnew() throws {
         let bench = try Self.bench("Cache-Control: max-age=60\r\nCache-Tag: news, a\r\nSurrogate-Key: b c\r\n")
         let targets = ["/img", "/img/a?b", "/imgs", "/%69mg/b"]

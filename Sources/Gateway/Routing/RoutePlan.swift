@@ -148,13 +148,16 @@ struct RoutePlan {
     var forNodes: RoutePlan {
         var plan = self
         (plan.addresses, plan.cors, plan.responseHeaders, plan.securityFields) = (nil, nil, nil, nil)
-        (plan.errorPages, plan.mirror, plan.limits) = (nil, nil, nil)
+        (plan.mirror, plan.limits) = (nil, nil)
         if cache != nil, access == nil {
-            plan.features.formIntersection([.split, .rewrite, .requestHeaders, .facts, .compression, .cache])
+            // With the error pages, as what they replace must not get into the cache.
+            plan.features.formIntersection([
+                .split, .rewrite, .requestHeaders, .errorPages, .facts, .compression, .cache,
+            ])
             plan.features.formUnion([.unlogged, .unredirected])
         } else {
             plan.features = [.answer, .unlogged, .unredirected]
-            (plan.answer, plan.target) = (Self.refusal, -1)
+            (plan.answer, plan.target, plan.errorPages) = (Self.refusal, -1, nil)
         }
         return plan
     }

@@ -158,6 +158,20 @@ import Testing
         #expect(two.statistics.cachedAnswers == Self.paths.count)
     }
 
+    @Test func errorPagesHideWhatTheOwnerFetches() throws {
+        let numbers = CacheFlowTests.Numbers()
+        let backend = try TestBackend(answering: { _ in
+            let status = numbers.next() <= 2 * Self.paths.count ? "200 OK" : "404 Not Found"
+            return "HTTP/1.1 \(status)\r\nCache-Control: max-age=60\r\nContent-Length: 5\r\n\r\ntrace"
+        })
+        let page = ErrorPage(statuses: 404...404, body: RequestText("gone"), ofBackends: true)
+        let (one, two) = try Self.afterPurge(Self.configuration(backend) { $0.errors = [page] }, backend)
+        for node in [one, two] {
+            let client = try node.gateway.connect()
+            for path in Self.paths { #expect(try client.get(path).text == "gone") }
+        }
+    }
+
     @Test func whatOneClientSaysStaysAtItsNode() throws {
         let backend = try Self.counter("Cache-Control: public, max-age=60\r\n")
         let configuration = Self.configuration(backend) { $0.cache = CachePolicy(ignoreCookies: true) }

@@ -25,7 +25,10 @@ struct CacheRules {
         let behavior = route.behavior
         // What was kept under another key is not for the same clients.
         let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
-        self.route = StableHash.hash("\(route.label) \(behavior.rewrite) \(behavior.requestHeaders) \(key)")
+        // Nodes that fetch for each other have to choose the same one.
+        let codings = behavior.compression?.encodings ?? []
+        self.route = StableHash.hash(
+            "\(route.label) \(behavior.rewrite) \(behavior.requestHeaders) \(key) \(codings)")
         self.targets = memory.copy(
             zip(route.upstreams, targets).map { Target(place: $1, hash: StableHash.hash($0)) })
         objectBytes = policy.objectBytes

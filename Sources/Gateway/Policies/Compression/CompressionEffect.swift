@@ -23,6 +23,25 @@ package enum CompressionEffect: Equatable {
         Self.writeVary(fields, count, source, &output)
     }
 
+    /// Another node keeps the head as the backend sent it, and is told beside it what has become of the content.
+    func writeForNode(to output: inout HeadOutput) {
+        switch self {
+        case .none: output.write("Gwnode-Cache: plain\r\n")
+        case .varies, .weakens: output.write("Gwnode-Cache: varies\r\n")
+        case .compresses: output.write("Gwnode-Cache: compressed\r\n")
+        }
+    }
+
+    /// What `writeForNode` has said, in answer to a request for `coding`.
+    static func ofNode(
+        _ value: ByteSlice, of source: UnsafeRawBufferPointer, for coding: ContentCoding?
+    ) -> CompressionEffect? {
+        if source.equals(value, "plain") { return CompressionEffect.none }
+        if source.equals(value, "varies") { return .varies }
+        guard let coding, source.equals(value, "compressed") else { return nil }
+        return .compresses(coding)
+    }
+
     /// Other bytes with the same meaning have no strong validator in common, RFC 9110 section 8.8.1.
     private static func weakenTag(
         _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput

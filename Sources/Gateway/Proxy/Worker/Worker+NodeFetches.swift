@@ -120,8 +120,9 @@ extension Worker where E: ~Copyable {
                 if rest.isEmpty { return engine.receive(slot, limit: Scratch.headCapacity) }
             case .complete(let head):
                 guard let nodeFetch = upstream.pointee.nodeFetch?.takeUnretainedValue(), isKeptThere(head, source),
+                    let compression = compressionThere(head, source, for: nodeFetch.filling.coding),
                     nodeFetch.filling.take(
-                        head, source, fields, by: nodeFetch.terms, at: seconds,
+                        head, source, fields, by: nodeFetch.terms, compression, at: seconds,
                         oldest: nodeFetch.stale?.age(at: now) ?? .max)
                 else { return endNodeFetch(slot, .refused) }
                 upstream.pointee.awaitsHead = false
@@ -142,6 +143,17 @@ extension Worker where E: ~Copyable {
         return status.split(separator: UInt8(ascii: ";")).contains {
             $0.elementsEqual(" stored".utf8) || $0.starts(with: " ttl=".utf8)
         }
+    }
+
+    /// What the other node has made of the content. Its word is the last one, and not for clients.
+    private func compressionThere(
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
+    ) -> CompressionEffect? {
+        guard
+            let index = (0..<head.fieldCount).last(where: { source.equals(fields[$0].name, OwnersTask.field) })
+        else { return nil }
+        fields.drop(index)
+        return CompressionEffect.ofNode(fields[index].value, of: source, for: coding)
     }
 
     private mutating func takeContent(

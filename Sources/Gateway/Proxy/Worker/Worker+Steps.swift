@@ -115,7 +115,11 @@ extension Worker where E: ~Copyable {
         let (facts, count) = (request.pointee.knownFacts, head.fieldCount)
         plan.pointee.responseHeaders?.pointee.apply(to: fields, count: count, of: source, facts, into: &output)
         plan.pointee.securityFields?.pointee.write(besides: fields, count: count, of: source, to: &output)
-        request.pointee.compression.apply(to: fields, count: count, of: source, into: &output)
+        if isDesk {
+            request.pointee.compression.writeForNode(to: &output)
+        } else {
+            request.pointee.compression.apply(to: fields, count: count, of: source, into: &output)
+        }
         if plan.pointee.cache != nil { writeCacheStatus(request, to: &output) }
         if let facts {
             if let rewrite = plan.pointee.rewrite, !isDesk {

@@ -149,6 +149,21 @@ import Testing
         #expect(one.statistics.cachedAnswers == 0)
     }
 
+    @Test func whatTheOwnerHasCompressedHasNoRanges() throws {
+        let backend = try Self.counter("Cache-Control: max-age=60\r\nContent-Type: text/plain\r\nETag: \"a\"\r\n")
+        let configuration = Self.configuration(backend) { $0.compression = CompressionPolicy(minimumBytes: 1) }
+        let (one, two) = try Self.afterPurge(configuration, backend)
+        let client = try one.gateway.connect()
+        for path in Self.paths {
+            let whole = try client.get(path, fields: "Accept-Encoding: gzip\r\n")
+            #expect(whole.all("Content-Encoding") == ["gzip"] && whole.all("Vary") == ["Accept-Encoding"])
+            #expect(whole.all("ETag") == ["W/\"a\""] && whole["Gwnode-Cache"] == nil)
+            let part = try client.get(path, fields: "Accept-Encoding: gzip\r\nRange: bytes=0-0\r\n")
+            #expect(part["Content-Encoding"] == nil)
+        }
+        #expect(one.statistics.nodeFetchesDone > 0 && two.statistics.cachedAnswers > 0)
+    }
+
     @Test func whatWasFetchedBeforeAPurgeIsNoUse() throws {
         let backend = try Self.counter()
         let (one, two) = try Self.afterPurge(Self.configuration(backend), backend, isCarriedOutByBoth: false)

@@ -18,7 +18,11 @@ package enum CompressionEffect: Equatable {
         case .compresses(let coding):
             output.write(coding.line)
             Self.weakenTag(fields, count, source, &output)
-            for index in 0..<count where source.equals(fields[index].name, "accept-ranges") { fields.drop(index) }
+            for index in 0..<count {
+                // The backend's can only be `identity`.
+                let isCoding = source.equals(fields[index].name, "content-encoding")
+                if isCoding || source.equals(fields[index].name, "accept-ranges") { fields.drop(index) }
+            }
         }
         Self.writeVary(fields, count, source, &output)
     }

@@ -75,6 +75,11 @@ import Testing
         #expect(plain.text == Self.page && plain["ETag"] == "\"a\"" && plain["Accept-Ranges"] == "bytes")
     }
 
+    @Test func identityMakesRoomForTheCoding() throws {
+        let bench = try Self.bench("Content-Type: text/html\r\nContent-Encoding: identity\r\n")
+        #expect(try bench.ask("/", fields: ["Accept-Encoding: gzip"]).all("Content-Encoding") == ["gzip"])
+    }
+
     /// It may speak of an answer that was compressed.
     @Test func notModifiedAnswersNameTheSameValidator() throws {
         let bench = try RouteBench(

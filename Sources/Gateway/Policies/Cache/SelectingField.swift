@@ -34,6 +34,12 @@ package struct SelectingField: Hashable, Sendable {
         }
     }
 
+    /// Of memory. Clients choose how long it is.
+    var byteCount: Int {
+        guard case .text(let text) = content else { return name.count + 64 }
+        return name.count + text.capacity + 96
+    }
+
     private static let separator = Array(", ".utf8)
 
     /// Whether another request says the same.

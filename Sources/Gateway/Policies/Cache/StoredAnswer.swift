@@ -93,7 +93,10 @@ package final class StoredAnswer: @unchecked Sendable {
     deinit { head.deallocate() }
 
     /// Of memory, with what belongs to it.
-    var byteCount: Int { head.count + lines.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512 }
+    var byteCount: Int {
+        let own = head.count + lines.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512
+        return selecting.reduce(own) { $0 + $1.byteCount }
+    }
 
     /// In seconds, RFC 9111 section 4.2.3.
     func age(at now: Instant) -> Int64 {

@@ -85,6 +85,12 @@ extension CacheFlowTests {
         #expect(store.byteCount == 0 && store.answerCount == 0)
     }
 
+    @Test func whatRequestsSaidIsCountedToo() throws {
+        let bench = try Self.bench("Cache-Control: max-age=60\r\nVary: Origin\r\n")
+        _ = try bench.ask("/", fields: ["Origin: \(String(repeating: "a", count: 7000))"])
+        #expect(bench.gateway.pool.cache.byteCount > 7000)
+    }
+
     /// Answers on their way may take half of the memory.
     @Test func whatIsOnItsWayHasAnEndToo() throws {
         let backend = try TestBackend(answering: { _ in

@@ -70,6 +70,17 @@ struct PathRewrite {
         }
     }
 
+    /// Whether the way back depends on which backend has answered.
+    static func namesBackend(
+        _ backend: SocketAddress?, in fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer
+    ) -> Bool {
+        for index in 0..<count where source.equals(fields[index].name, "location") {
+            let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
+            if URLPlace(value)?.isHost(backend?.ip) == true { return true }
+        }
+        return false
+    }
+
     /// An address of another host than the backend stays as it is.
     private func writeBack(
         location value: UnsafeRawBufferPointer, _ facts: RequestFacts, _ backend: SocketAddress?,

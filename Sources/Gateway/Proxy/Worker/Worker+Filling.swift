@@ -22,8 +22,13 @@ extension Worker where E: ~Copyable {
         // All compressors are in use: others get it smaller.
         let isMakeshift = request.pointee.compression == .varies && request.pointee.coding != nil
         let access = request.pointee.plan?.pointee.access?.pointee
+        // A hit has no backend whose address could be taken out of it.
+        let namesBackend =
+            request.pointee.plan?.pointee.rewrite != nil
+            && PathRewrite.namesBackend(
+                request.pointee.backend?.pointee.address, in: fields, count: head.fieldCount, of: source)
         let isKept =
-            !isMakeshift && !rules.isChosenByOwnField(head, source, fields, access)
+            !isMakeshift && !namesBackend && !rules.isChosenByOwnField(head, source, fields, access)
             && filling.take(
                 head, source, fields, by: rules.terms, request.pointee.compression, at: seconds,
                 keepsLength: request.pointee.pipe?.pointee.encoder == nil)

@@ -62,6 +62,13 @@ import Testing
         #expect(statistics.cacheHits == 2 && statistics.cacheMisses == 2 && statistics.cachedAnswers == 2)
     }
 
+    @Test func noRedirectLeadsToTheBackendsAddress() throws {
+        let bench = try RouteBench(
+            path: "/shop", RouteBehavior(rewrite: RouteRewrite(prefix: "/"), cache: CachePolicy()), status: 301,
+            answering: "Cache-Control: max-age=60\r\nLocation: http://127.0.0.1:8080/a/\r\nContent-Length: 0\r\n\r\n")
+        for _ in 0..<2 { #expect(try bench.ask("/shop/a")["Location"] == "/shop/a/") }
+    }
+
     // What clients ask for.
 
     @Test func clientsThatHaveItAreToldSo() throws {

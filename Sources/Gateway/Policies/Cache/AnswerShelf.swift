@@ -78,7 +78,7 @@ struct AnswerShelf: @unchecked Sendable {
         }
         // Who says who they are wait only for what all may have.
         if !question.isPersonal || known != nil,
-            let filling = filling(in: resource, for: question, head, source, fields)
+            let filling = filling(in: resource, for: question, head, source, fields, at: now)
         {
             if let stale, stale.rest(at: now) + stale.lifetime.whileRevalidating > 0 { return .answer(stale) }
             guard let waiter = question.waiter else { return .busy }
@@ -87,7 +87,7 @@ struct AnswerShelf: @unchecked Sendable {
         }
         let node = node(for: question, of: resource, at: now)
         let request = UnsafeRawBufferPointer(rebasing: source[..<head.byteCount])
-        let filling = Filling(question, of: resource, request: request, isElsewhere: node != nil)
+        let filling = Filling(question, of: resource, request: request, isElsewhere: node != nil, at: now)
         resource.fillings.append(filling)
         return node.map { .ask(filling, known, node: $0) } ?? .fetch(filling, known)
     }
@@ -130,9 +130,9 @@ struct AnswerShelf: @unchecked Sendable {
 
     private func filling(
         in resource: StoredResource, for question: CacheQuestion, _ head: RequestHead,
-        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, at now: Instant
     ) -> Filling? {
-        for filling in resource.fillings where !filling.isPersonal && !filling.isVoid {
+        for filling in resource.fillings where !filling.isPersonal && !filling.isVoid && now < filling.overdueAt {
             // Two nodes that see the cluster differently would wait for each other.
             if question.isNodes, filling.isElsewhere { continue }
             if filling.mayServe(question, head, source, fields) { return filling }
@@ -159,6 +159,10 @@ struct AnswerShelf: @unchecked Sendable {
         if resources[resource.hash] === resource {
             if let answer, !filling.isVoid {
                 change(resource) { $0.put(answer) }
+                // What they bring is older.
+                for other in resource.fillings where other.overdueAt + Filling.patience <= filling.overdueAt {
+                    other.isVoid = true
+                }
             } else if answer == nil, filling.isPersonal {
                 resource.passedUntilForPersons = now + pause
             } else if answer == nil {

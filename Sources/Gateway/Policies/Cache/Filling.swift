@@ -4,12 +4,16 @@ import Posix
 package final class Filling: @unchecked Sendable {
     /// No longer head is kept.
     private static let longestHead = 16 << 10
+    /// For which others wait for it.
+    static var patience: Nanoseconds { .seconds(5) }
 
     let resource: StoredResource
     let scope: UInt64
     let coding: ContentCoding?
     /// The request said who asks: nobody waits for what may be meant for one client alone.
     let isPersonal: Bool
+    /// From then on another request may fetch the same: this one is only as fast as its client reads.
+    let overdueAt: Instant
     /// Another node is to bring the answer.
     let isElsewhere: Bool
     /// The head of the request as it came, or as another node gets it.
@@ -25,8 +29,10 @@ package final class Filling: @unchecked Sendable {
     var countedBytes = 0
 
     init(
-        _ question: CacheQuestion, of resource: StoredResource, request: UnsafeRawBufferPointer, isElsewhere: Bool
+        _ question: CacheQuestion, of resource: StoredResource, request: UnsafeRawBufferPointer, isElsewhere: Bool,
+        at now: Instant
     ) {
+        overdueAt = now + Self.patience
         self.resource = resource
         scope = question.scope
         coding = question.coding

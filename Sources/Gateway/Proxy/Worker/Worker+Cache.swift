@@ -2,9 +2,6 @@ import Posix
 
 /// Asking the cache. Only requests of routes with one come by.
 extension Worker where E: ~Copyable {
-    /// For which a request waits for what another one brings.
-    private static var patience: Nanoseconds { .seconds(5) }
-
     /// Finds out what becomes of the request: the cache answers, or waits for the answer of the backend, or has no part in it.
     @inline(never)
     mutating func askCache(
@@ -54,7 +51,7 @@ extension Worker where E: ~Copyable {
         if case .busy = reply, isPatient {
             question.waiter = beginPause(request)
             reply = options.cache.ask(question, head, bytes, fields, at: now)
-            if case .wait = reply { return setTimer(.cache, request, Self.patience) }
+            if case .wait = reply { return setTimer(.cache, request, Filling.patience) }
             request.pointee.wait = Request.Wait()
         }
         take(reply, head, request, bytes)

@@ -59,6 +59,26 @@ import Testing
         #expect(store.byteCount == 0 && store.answerCount == 0)
     }
 
+    /// Its client may have stopped reading.
+    @Test func aRequestThatTakesTooLongIsOvertaken() throws {
+        let store = AnswerStore()
+        let message = Message("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
+        let head = try message.requestHead()
+        let start = Instant.now()
+        func fetches(after delay: Nanoseconds) -> Bool {
+            let reply = Array("/".utf8).withUnsafeBytes { key in
+                let question = CacheQuestion(key: key, hash: store.hash(key))
+                return store.ask(
+                    question, head, UnsafeRawBufferPointer(message.bytes), message.fields, at: start + delay)
+            }
+            guard case .fetch = reply else { return false }
+            return true
+        }
+        let delays: [Nanoseconds] = [.zero, .seconds(4), .seconds(5), .seconds(6)]
+        let fetched = delays.map { fetches(after: $0) }
+        #expect(fetched == [true, false, true, false])
+    }
+
     /// All nodes choose the same one, and a node that leaves takes only its own along.
     @Test func eachAddressHasAnOwner() {
         let keys = (0..<3000).map { mix($0) }

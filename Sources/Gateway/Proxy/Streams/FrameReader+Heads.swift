@@ -97,10 +97,11 @@ extension FrameReader {
     ) throws(StreamError) -> Int {
         let texts = carrier.pointee.store.pointee.texts
         var position = 0
-        while let field = try carrier.pointee.decoder.next(block, at: &position, texts) {
+        while var field = try carrier.pointee.decoder.next(block, at: &position, texts) {
             guard let channel = carrier.pointee.openHead.channel, !carrier.pointee.openHead.isMalformed else {
                 continue
             }
+            if !field.isSound, !carrier.pointee.isServing { field.trim() }
             switch carrier.pointee.openHead.rules.judge(field) {
             case .isIdle: break
             case .isMalformed: carrier.pointee.openHead.isMalformed = true

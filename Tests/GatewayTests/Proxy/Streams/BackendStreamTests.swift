@@ -151,6 +151,19 @@ import Testing
         #expect(answer.status == 200 && answer.trailers.map(\.value) == ["0"])
     }
 
+    @Test(arguments: [("no user: ", "no user:"), (" ", ""), (" a\r\nb: c", nil)] as [(String, String?)])
+    func spacesAroundAValueAreLeftOut(sent: String, passed: String?) throws {
+        let backend = try TestBackend { wire, _ in
+            let end = try FrameWire(serving: wire)
+            try end.sendHead(to: try end.takeRequest(), [("grpc-status", "5"), ("grpc-message", sent)], ends: true)
+            _ = try end.next(.goAway)
+        }
+        let client = try FrameWire(try Self.gateway(backend, retries: 0))
+        try client.request(1, FrameWire.post())
+        let answer = try client.response(1)
+        #expect(answer.status == (passed == nil ? 502 : 200) && answer["grpc-message"] == passed)
+    }
+
     @Test func ownErrorsOfCallsAreAHeadAlone() throws {
         let backend = try TestBackend { _, _ in }
         let gateway = try Self.gateway(backend, retries: 0)

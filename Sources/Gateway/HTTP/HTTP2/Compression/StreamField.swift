@@ -50,6 +50,15 @@ package struct StreamField {
     /// Name and value have only characters that they may have (RFC 9113 section 8.2.1).
     package var isSound: Bool
 
+    /// Servers of gRPC send the message of a status as it is, also with spaces at its ends.
+    mutating func trim() {
+        var (start, end) = (0, value.count)
+        while start < end, value[start].isWhitespace { start += 1 }
+        while end > start, value[end - 1].isWhitespace { end -= 1 }
+        value = UnsafeRawBufferPointer(rebasing: value[start..<end])
+        isSound = Self.isName(name) && Self.isValue(value)
+    }
+
     /// A token in lower case, behind the colon of a pseudo field.
     static func isName(_ name: UnsafeRawBufferPointer) -> Bool {
         let start = name.first == .colon ? 1 : 0

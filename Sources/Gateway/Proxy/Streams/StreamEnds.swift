@@ -55,6 +55,9 @@ enum StreamEnds {
             channel.pointee.flags.insert(.closed)
         } else if !channel.pointee.flags.contains(.outputEnded) || channel.pointee.outputCount > 0 {
             channel.pointee.flags.insert(.lost)
+        } else if channel.pointee.form.isTunnel, !channel.pointee.flags.contains(.inputEnded) {
+            // Its worker still waits for the client's end.
+            channel.pointee.flags.insert(.lost)
         } else {
             return
         }

@@ -50,6 +50,25 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
+    @Test func resetEndsATunnelThatItsBackendHasClosed() throws {
+        let backend = try TestBackend { wire, _ in
+            let request = try wire.message(hasBody: false)
+            try wire.send(
+                "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                    + "Sec-WebSocket-Accept: \(CarrierTests.accept(request))\r\n\r\n")
+            wire.finish()
+            _ = try wire.rest()
+        }
+        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let client = try FrameWire(gateway)
+        try client.request(1, Self.webSocket, ends: false)
+        #expect(try client.response(1).status == 200)
+        try client.send(Frame(.reset, stream: 1, Frame.number(8)))
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
+        // Its connection stays open all the while.
+        withExtendedLifetime(client) {}
+    }
+
     @Test func backendThatDoesNotSwitchOpensNoTunnel() throws {
         let backend = try TestBackend(named: "one")
         let client = try FrameWire(try TestGateway([backend.address], takesHTTP2: true))

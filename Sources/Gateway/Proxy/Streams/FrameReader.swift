@@ -115,6 +115,8 @@ enum FrameReader {
         let endsStream = head.flags.contains(.endStream)
         if head.length == 0, !endsStream, !StreamEnds.note(.emptyFrames, carrier) { return }
         guard carrier.pointee.window.receive(head.length) else { throw .flowControlError }
+        // This may have taken the last room, for a stream that will not use it.
+        StreamEnds.useConnection(0, carrier)
         if let channel = carrier.pointee.store.pointee.stream(head.stream, on: carrier) {
             if channel.pointee.flags.contains(.inputEnded) { throw .streamClosed }
             if !channel.pointee.window.receive(head.length) { StreamEnds.refuse(channel, .flowControlError) }

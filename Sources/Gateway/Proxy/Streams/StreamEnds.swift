@@ -86,7 +86,7 @@ enum StreamEnds {
     }
 
     static func useConnection(_ count: Int, _ carrier: UnsafeMutablePointer<Carrier>) {
-        FrameWriter.open(by: carrier.pointee.window.use(count), 0, carrier)
+        FrameWriter.open(by: carrier.pointee.window.use(count, isShared: true), 0, carrier)
     }
 
     /// The worker has all that there is of a stream, and may keep it for long without asking for more. The others need the window.

@@ -65,6 +65,18 @@ import Testing
         }
     }
 
+    @Test func aSharedWindowOpensWhileMostOfItIsHeld() {
+        var window = ReceiveWindow(1000)
+        _ = window.receive(100)
+        var opened = [window.use(100, isShared: true)]
+        // These are never used.
+        _ = window.receive(900)
+        opened.append(window.use(0, isShared: true))
+        _ = window.receive(100)
+        opened.append(window.use(100, isShared: true))
+        #expect(opened == [0, 100, 100])
+    }
+
     /// RFC 9218: what the client needs first comes first, once there is room again.
     @Test func urgentAnswersComeFirst() throws {
         let (_, client) = try Self.open { _ in Self.answer(String(repeating: "a", count: 70_000)) }

@@ -2,6 +2,9 @@ import Posix
 
 /// What is particular about a client's connection: its streams bring requests.
 enum ServingSession {
+    /// An upload whose backend stops leaves room for the others.
+    private static let connectionWindow = 2 * StreamChannel.longestWindow
+
     /// Says what the gateway takes.
     static func begin(_ carrier: UnsafeMutablePointer<Carrier>, streams: Int) {
         carrier.pointee.isSpeaking = true
@@ -9,7 +12,7 @@ enum ServingSession {
         carrier.pointee.allowedStreams = streams
         // Requests at once, the longest head, extended CONNECT for WebSockets, and the priorities of RFC 9218.
         FrameWriter.write([3: streams, 6: carrier.pointee.headBytes, 8: 1, 9: 1], to: carrier)
-        FrameWriter.open(by: carrier.pointee.window.grow(to: StreamChannel.longestWindow), 0, carrier)
+        FrameWriter.open(by: carrier.pointee.window.grow(to: connectionWindow), 0, carrier)
     }
 
     static func beginHead(_ carrier: UnsafeMutablePointer<Carrier>) {

@@ -36,7 +36,7 @@ struct StreamChannel {
         static let unseen = Flags(rawValue: 1 << 16)
     }
 
-    /// That of all streams of a connection together.
+    /// To which that of a client's stream grows.
     static let longestWindow: Int32 = 1 << 20
 
     let carrier: UnsafeMutablePointer<Carrier>

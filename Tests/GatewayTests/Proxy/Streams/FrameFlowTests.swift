@@ -77,6 +77,12 @@ import Testing
         #expect(opened == [0, 100, 100])
     }
 
+    /// The window of a stream grows to 1 MB.
+    @Test func oneUploadCanNotHoldTheWindowOfItsConnection() throws {
+        let client = try FrameWire(try TestGateway([], takesHTTP2: true))
+        #expect(try client.next(.windowUpdate, on: 0).number(at: 0) + 65_535 == 2 << 20)
+    }
+
     /// RFC 9218: what the client needs first comes first, once there is room again.
     @Test func urgentAnswersComeFirst() throws {
         let (_, client) = try Self.open { _ in Self.answer(String(repeating: "a", count: 70_000)) }

@@ -101,9 +101,11 @@ package enum Socket {
     }
 
     /// Whether the peer's kernel has everything that was sent.
-    package static func isAllAcknowledged(_ descriptor: Int32) -> Bool {
+    package static func isAllAcknowledged(_ descriptor: Int32) -> Bool { unacknowledgedBytes(descriptor) == 0 }
+
+    package static func unacknowledgedBytes(_ descriptor: Int32) -> Int {
         var count: Int32 = 0
-        return ioctl(descriptor, UInt(TIOCOUTQ), &count) != 0 || count == 0
+        return ioctl(descriptor, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
     }
 
     package static func setNoDelay(_ descriptor: Int32) {

@@ -22,7 +22,7 @@ struct ClientConnection {
 
     /// What the connection's deadline is for.
     enum Timer {
-        case none, introduction, requestHead, keepAlive, lull, write, linger, sign
+        case none, introduction, requestHead, keepAlive, lull, write, linger, lastBytes, sign
     }
 
     /// What the guard has of the connection.

@@ -42,6 +42,11 @@ extension Worker where E: ~Copyable {
         if clients[slot].pointee.state == .carrying { finishClient(slot, clients[slot]) }
     }
 
+    /// Whether the kernel holds more than a farewell for a client of HTTP/2. A reset would take the end of an answer.
+    func isStillReading(_ slot: Slot) -> Bool {
+        engine.isCarrier(slot) && Socket.unacknowledgedBytes(engine.descriptor(slot)) > 512
+    }
+
     /// A client has begun a request on a connection of HTTP/2.
     mutating func streamOpened(on carrierSlot: Slot) {
         let carrier = clients[carrierSlot]

@@ -39,7 +39,8 @@ extension Worker where E: ~Copyable {
         case .requestHead: report(.timeout(.request), beginRequest(.ofUnreadHead, on: slot, client))
         case .keepAlive: finishClient(slot, client)
         case .lull: endAfterResponse(slot, client)
-        case .linger: closeClient(slot, .reset)
+        case .linger where isStillReading(slot): setTimer(.lastBytes, slot, clientTimeouts.write)
+        case .linger, .lastBytes: closeClient(slot, .reset)
         case .write: writeTimeout(slot, client)
         case .sign: signIsDue(client)
         }

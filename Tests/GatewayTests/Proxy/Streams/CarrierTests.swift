@@ -105,6 +105,23 @@ import Testing
         #expect(throws: FrameWire.Failure.self) { try client.next(.settings, on: 9) }
     }
 
+    @Test func aSlowClientGetsTheEndOfItsLastAnswer() throws {
+        let text = String(repeating: "a", count: 30_000)
+        let backend = try TestBackend(answering: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 30000\r\n\r\n\(text)" })
+        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyPauses(linger: .milliseconds(100)))
+        let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
+        let farewell = Frame(.goAway, Frame.number(0) + Frame.number(0))
+        let (slow, idle) = (try FrameWire(gateway, receiveBuffer: 4096), try FrameWire(gateway))
+        for client in [slow, idle] { _ = try client.next(.settings) }
+        try slow.send(Frame(.headers, flags: 5, stream: 1, FrameWire.block(FrameWire.get())), farewell)
+        #expect(gateway.wait { backend.requests.count == 1 && gateway.activeRequests(backend.address) == 0 })
+        // It begins to linger later, and its end shows that the time is over.
+        try idle.send(farewell)
+        #expect(gateway.wait { gateway.pool.statistics.clientConnections < 2 })
+        #expect(try slow.response(1).text == text)
+        withExtendedLifetime(idle) {}
+    }
+
     @Test(arguments: [true, false])
     func aClientThatComesDuringAMoveLeavesInALullOrWithTheAddress(hasLull: Bool) throws {
         let backend = try TestBackend(answering: { _ in "HTTP/1.1 204 No Content\r\n\r\n" })

@@ -72,14 +72,20 @@ final class FrameWire {
     var opensWindows = true
 
     /// Greets, and takes the server's settings.
-    convenience init(_ gateway: TestGateway, greeting: Bool = true, settings: [UInt8] = []) throws {
+    convenience init(
+        _ gateway: TestGateway, greeting: Bool = true, settings: [UInt8] = [], receiveBuffer: Int32? = nil
+    ) throws {
         let end = try gateway.secrets.map { try SecureEnd(try $0.client(), offering: .http2) }
-        try self.init(to: gateway.address, secured: end, greeting: greeting, settings: settings)
+        try self.init(
+            to: gateway.address, secured: end, greeting: greeting, settings: settings, receiveBuffer: receiveBuffer)
         self.gateway = gateway
     }
 
-    init(to address: SocketAddress, secured end: SecureEnd?, greeting: Bool = true, settings: [UInt8] = []) throws {
-        wire = try Wire(to: address)
+    init(
+        to address: SocketAddress, secured end: SecureEnd?, greeting: Bool = true, settings: [UInt8] = [],
+        receiveBuffer: Int32? = nil
+    ) throws {
+        wire = try Wire(to: address, receiveBuffer: receiveBuffer)
         if let end { try wire.secure(end) }
         var inflater: OpaquePointer?
         precondition(nghttp2_hd_inflate_new(&inflater) == 0)

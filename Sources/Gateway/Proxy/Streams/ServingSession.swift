@@ -27,7 +27,10 @@ enum ServingSession {
         guard carrier.pointee.openHead.rules.section == .request else {
             return head.pointee.addTrailer(field.name, field.value)
         }
-        if field.role == .priority { carrier.pointee.openHead.priority = StreamPriority(field.value) }
+        // Only the first: one byte repeats a remembered field of any length.
+        if field.role == .priority, carrier.pointee.openHead.priority == nil {
+            carrier.pointee.openHead.priority = StreamPriority(field.value)
+        }
         head.pointee.add(field.name, field.value)
     }
 

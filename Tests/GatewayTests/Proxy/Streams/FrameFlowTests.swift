@@ -90,8 +90,9 @@ import Testing
         try client.request(1, FrameWire.get())
         var count = 0
         while count < 65_535 { count += try client.next(.data, on: 1).payload.count }
+        // Only the first field counts.
         for (stream, priority) in [(UInt32(3), "u=5"), (5, "u=1"), (7, "u=6")] {
-            try client.request(stream, FrameWire.get("/", [("priority", priority)]))
+            try client.request(stream, FrameWire.get("/", [("priority", priority), ("priority", "u=0")]))
             _ = try client.next(.headers, on: stream)
         }
         // It says anew how much it hurries.

@@ -37,8 +37,12 @@ enum DiallingSession {
         let store = carrier.pointee.store
         if channel.pointee.answer.isBegun {
             // One that is too long is refused where it is read.
-            guard channel.pointee.inputTrailer.count <= TrailerSection.maximumBytes else { return }
-            return store.pointee.pool.append(field, to: &channel.pointee.inputTrailer)
+            let room = TrailerSection.maximumBytes + 1 - Int(channel.pointee.inputTrailer.count)
+            guard room > 0 else { return }
+            var part = field
+            part.name = UnsafeRawBufferPointer(rebasing: field.name.prefix(room))
+            part.value = UnsafeRawBufferPointer(rebasing: field.value.prefix(room - part.name.count))
+            return store.pointee.pool.append(part, to: &channel.pointee.inputTrailer)
         }
         if channel.pointee.answer.take(field.name, field.value) {
             // The same with a head: it has no end then.

@@ -122,6 +122,21 @@ import Testing
         #expect(alone["grpc-status"] == "5" && alone.body.isEmpty && alone["content-length"] == "0")
     }
 
+    /// What is kept of it must not be taken for all of it.
+    @Test func aTrailerThatIsTooLongEndsNoAnswer() throws {
+        let backend = try TestBackend { wire, _ in
+            let end = try FrameWire(serving: wire)
+            let request = try end.takeRequest()
+            try end.sendHead(to: request)
+            try end.send(FrameWire.sendTrailers([("x", String(repeating: "a", count: 16_000))], on: request.stream))
+            _ = try end.next(.goAway)
+        }
+        let client = try FrameWire(try Self.gateway(backend, retries: 0))
+        try client.request(1, FrameWire.post())
+        let answer = try client.response(1)
+        #expect(answer.trailers.isEmpty && (answer.status == 502 || answer.reset != nil))
+    }
+
     /// HTTP/2 on both sides, which speak in turn.
     @Test func callsPassFromEndToEnd() throws {
         let backend = try TestBackend { wire, _ in

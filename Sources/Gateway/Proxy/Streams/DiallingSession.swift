@@ -49,6 +49,11 @@ enum DiallingSession {
             guard channel.pointee.text.count <= carrier.pointee.headBytes else { return }
             store.pointee.pool.append(field, to: &channel.pointee.text)
         } else if field.role == .status {
+            // Interim heads need no window, and would pile up while the client does not read.
+            guard channel.pointee.text.count <= carrier.pointee.headBytes else {
+                carrier.pointee.openHead.isMalformed = true
+                return
+            }
             store.pointee.pool.append("HTTP/1.1 ", to: &channel.pointee.text)
             store.pointee.pool.append(field.value, to: &channel.pointee.text)
             store.pointee.pool.append(" \r\n", to: &channel.pointee.text)

@@ -306,6 +306,30 @@ import Testing
         #expect(body.first == 1 && body.last == 2 && backend.connectionCount == 1)
     }
 
+    @Test func interimHeadsDoNotPileUpForAClientThatDoesNotRead() throws {
+        let backend = try TestBackend { wire, backend in
+            let end = try FrameWire(serving: wire)
+            let request = try end.takeRequest()
+            let ping = Frame(.ping, [UInt8](repeating: 0, count: 8))
+            for _ in 0..<200 {
+                try end.sendHead(to: request, status: 103, [("link", String(repeating: "a", count: 8000))])
+                try end.send(ping)
+                _ = try end.next(.ping)
+            }
+            let block = FrameWire.block([(":status", "103")])
+            let head = Frame(.headers, flags: FrameWire.endHeaders, stream: request.stream, block).bytes
+            let heads = (0..<1000).flatMap { _ in head }
+            for _ in 0..<300 { try wire.send(heads) }
+            _ = try end.next(.reset, on: request.stream)
+            backend.record(Wire.Message(startLine: "reset", fields: [], body: [], rawBody: []))
+        }
+        let gateway = try Self.gateway(backend)
+        let client = try gateway.connect(receiveBuffer: 4096)
+        try client.send(Wire.get)
+        #expect(gateway.wait { backend.requests.count == 1 })
+        withExtendedLifetime(client) {}
+    }
+
     @Test func answersWithoutABodyEnd() throws {
         let backend = try TestBackend { wire, _ in
             let end = try FrameWire(serving: wire)

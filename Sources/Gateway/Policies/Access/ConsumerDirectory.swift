@@ -29,7 +29,9 @@ struct KnownConsumer {
     ) {
         self.name = memory.copy(name)
         self.groups = memory.copy(groups.map { memory.copy("group:\($0)") })
-        let groupLine = groups.isEmpty ? "" : "X-Consumer-Groups: \(groups.joined(separator: ", "))\r\n"
+        // Backends would take one with a comma for two.
+        let told = groups.filter { !$0.utf8.contains(UInt8(ascii: ",")) }
+        let groupLine = told.isEmpty ? "" : "X-Consumer-Groups: \(told.joined(separator: ", "))\r\n"
         lines = memory.copy("X-Consumer-Name: \(name)\r\n\(groupLine)\(more)")
         hash = StableHash.hash(self.name)
         self.password = memory.copy(password?.text ?? "")

@@ -51,6 +51,17 @@ import Testing
         #expect(try ask(try gateway.connect(), TestIssuer().token(Self.claims)).status == status)
     }
 
+    @Test(arguments: [
+        ("group:staff", 403), ("group:admins", 403), ("group:former staff", 200), ("group:a,admins", 200),
+    ])
+    func groupsInAListStayWhole(group: String, status: Int) throws {
+        let behavior = RouteBehavior(auth: [.provider("accounts")], consumers: [group])
+        let (gateway, backend) = try gateway(.text(TestIssuer().keys), behavior)
+        let token = TestIssuer().token("\"sub\": \"anna\", \"groups\": [\"former staff\", \"a,admins\"]")
+        #expect(try ask(try gateway.connect(), token).status == status)
+        if status == 200 { #expect(backend.requests.last?["X-Consumer-Groups"] == "former staff") }
+    }
+
     /// An issuer that shows these keys, and counts how often it is asked.
     private final class Publisher: Sendable {
         let keys: Mutex<String>

@@ -61,8 +61,10 @@ package struct TokenClaims: Sendable {
     func texts(_ name: String) -> [String] { self[name]?.claimTexts ?? [] }
 
     /// The same where a list may be written as one text with spaces or commas between the words, as `scope` is.
+    /// The texts of a real list stay whole: who is of "former staff" is not of "staff".
     func words(_ name: String) -> [String] {
-        texts(name).flatMap { $0.split { $0 == " " || $0 == "," }.map(String.init) }
+        if case .array? = self[name]?.content { return texts(name).filter { !$0.isEmpty } }
+        return texts(name).flatMap { $0.split { $0 == " " || $0 == "," }.map(String.init) }
     }
 }
 

@@ -54,7 +54,9 @@ struct LimitRule {
             case .route: .route(StableHash.hash(label))
             case .header(let name): .header(memory.copy(name))
             }
-        seed = StableHash.hash("\(limit.name) \(limit.subject)")
+        // A count is a time of at most that which a burst takes to come back. With a shorter one it would be a debt.
+        let refill = limit.rate.map { $0.span.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
+        seed = StableHash.hash("\(limit.name) \(limit.subject) \(refill)")
         terms = limit.rate.map { LimitTerms($0) }
         concurrent = UInt32(limit.concurrent ?? 0)
         isDryRun = limit.isDryRun

@@ -70,6 +70,18 @@ import Testing
         #expect(gateway.registry.refusals(limit: "tenant") == 2 && gateway.registry.refusals(limit: "total") == 1)
     }
 
+    @Test func aRaisedLimitLocksNobodyOut() throws {
+        let (gateway, backend) = try bench([Self.hourly], [route("/", ["hourly"])])
+        let client = try gateway.connect()
+        #expect(try client.get().status == 200)
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.routes = [route("/", ["hourly"])]
+        configuration.rateLimits = [RateLimit(name: "hourly", rate: RateLimit.Rate(requests: 100, span: .seconds(1)))]
+        gateway.publish(configuration)
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        #expect(try client.get().status == 200)
+    }
+
     @Test func aDryRunRefusesNothing() throws {
         var limit = Self.hourly
         limit.isDryRun = true

@@ -72,12 +72,20 @@ extension Worker where E: ~Copyable {
         }
         let verdict = request.pointee.credentialVerdict
         request.pointee.credentialVerdict = .unknown
+        var failure = Finding.nobody
         if !access.issuers.isEmpty, let shown = access.token(in: head, bytes, fields) {
             if let known = knownTokens.find(shown.text, at: now), access.believes(known.epoch) {
                 return use(known.token, request, field: shown.field)
             }
             // A consumer's key has no parts.
-            if shown.text.contains(.period) { return verify(shown, access, request, verdict) }
+            if shown.text.contains(.period) {
+                failure = verify(shown, access, request, verdict)
+                switch failure {
+                // The token may be meant for somebody else, and another way is enough.
+                case .impostor, .unverifiable: break
+                case .consumer, .nobody, .refused, .waits: return failure
+                }
+            }
         }
         if let consumer = access.consumer(of: head, bytes, fields, among: table.pointee.consumers) {
             return .consumer(consumer)
@@ -86,7 +94,7 @@ extension Worker where E: ~Copyable {
             let finding = checkPassword(head, request, bytes, table.pointee.consumers, verdict)
             guard case .nobody = finding else { return finding }
         }
-        guard let forward = access.forward else { return .nobody }
+        guard let forward = access.forward else { return failure }
         return ask(forward.pointee, access, head, request, bytes) ? .waits : .unverifiable
     }
 

@@ -62,6 +62,25 @@ import Testing
         if status == 200 { #expect(backend.requests.last?["X-Consumer-Groups"] == "former staff") }
     }
 
+    @Test func aKeyIsEnoughBesideATokenOfSomebodyElse() throws {
+        let backend = try TestBackend(named: "one")
+        var configuration = TestGateway.configuration([backend.address])
+        let behavior = RouteBehavior(auth: [.key, .provider("accounts")])
+        configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
+        let terms = TokenTerms(keys: .text(TestIssuer().keys), algorithms: [.hs256])
+        configuration.authProviders = [AuthProvider(name: "accounts", .token(terms))]
+        let gateway = try TestGateway(configuration)
+        let key = ConsumerSecret.random()
+        let consumers = Consumers.after([("web", .put(groups: [])), ("web", .add(key))])
+        gateway.publish(configuration, consumers: ConsumerDirectory(consumers))
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        let client = try gateway.connect()
+        #expect(try ask(client, "a.b.c", "apikey: \(key.text)\r\n").status == 200)
+        #expect(backend.requests.last?["X-Consumer-Name"] == "web")
+        let refused = try ask(client, "a.b.c", "apikey: x\r\n")
+        #expect(refused["WWW-Authenticate"] == "Bearer realm=\"gwnode\", error=\"invalid_token\"")
+    }
+
     /// An issuer that shows these keys, and counts how often it is asked.
     private final class Publisher: Sendable {
         let keys: Mutex<String>

@@ -80,6 +80,10 @@ struct Request {
     /// What came of its credential, where it has waited for that.
     var credentialVerdict = CredentialVerdict.unknown
     var forwardVerdict = ForwardVerdict.unknown
+    /// How many of the route's issuers need not be asked for the key of its token any more.
+    var issuersPassed: UInt8 = 0
+    /// One of them could not tell.
+    var hasIssuerFailed = false
     /// How many of the route's limits have admitted it.
     var limitsPassed: UInt8 = 0
     /// What the next one says, where the request has waited for that.

@@ -70,7 +70,7 @@ extension Worker where E: ~Copyable {
         case .forbidden: return .refused
         case .unverifiable: return .unverifiable
         }
-        let verdict = request.pointee.credentialVerdict
+        var verdict = request.pointee.credentialVerdict
         request.pointee.credentialVerdict = .unknown
         var failure = Finding.nobody
         if !access.issuers.isEmpty, let shown = access.token(in: head, bytes, fields) {
@@ -79,7 +79,7 @@ extension Worker where E: ~Copyable {
             }
             // A consumer's key has no parts.
             if shown.text.contains(.period) {
-                failure = verify(shown, access, request, verdict)
+                failure = verify(shown, access, request, &verdict)
                 switch failure {
                 // The token may be meant for somebody else, and another way is enough.
                 case .impostor, .unverifiable: break
@@ -107,16 +107,17 @@ extension Worker where E: ~Copyable {
     }
 
     /// A token that this worker does not know is verified here: that takes less than a handshake. Only if the issuer may have
-    /// new keys the request waits for them.
+    /// new keys the request waits for them, for one issuer after the other.
+    /// - Parameter verdict: unknown afterwards, if it was an issuer's.
     @inline(never)
     private mutating func verify(
         _ shown: (field: Int, text: UnsafeRawBufferPointer), _ access: AccessRules,
-        _ request: UnsafeMutablePointer<Request>, _ verdict: CredentialVerdict
+        _ request: UnsafeMutablePointer<Request>, _ verdict: inout CredentialVerdict
     ) -> Finding {
         guard let token = SignedToken(shown.text) else { return .impostor }
         let time = WallTime.now()
         var ignorant: TokenIssuer?
-        for reference in access.issuers {
+        for (place, reference) in access.issuers.enumerated() {
             let issuer = reference.takeUnretainedValue()
             let epoch = issuer.epoch.pointee.load(ordering: .acquiring)
             switch issuer.verdict(on: token, at: time) {
@@ -128,19 +129,22 @@ extension Worker where E: ~Copyable {
                 knownTokens.insert(
                     verified, epoch: epoch, until: now + .milliseconds(UInt64(max(0, min(left, 300)) * 1000)))
                 return use(verified, request, field: shown.field)
-            case .unknownKey: ignorant = ignorant ?? issuer
+            case .unknownKey:
+                guard ignorant == nil, place >= Int(request.pointee.issuersPassed) else { break }
+                if verdict == .unknown {
+                    ignorant = issuer
+                } else {
+                    request.pointee.issuersPassed = UInt8(place + 1)
+                    if verdict == .unverifiable { request.pointee.hasIssuerFailed = true }
+                    verdict = .unknown
+                }
             case .invalid: break
             }
         }
-        guard let ignorant else { return .impostor }
-        switch verdict {
-        case .right, .wrong: return .impostor
-        case .unverifiable: return .unverifiable
-        case .unknown:
-            if tokenKeys.want(ignorant, for: beginPause(request)) { return .waits }
-            request.pointee.wait = Request.Wait()
-            return .unverifiable
-        }
+        guard let ignorant else { return request.pointee.hasIssuerFailed ? .unverifiable : .impostor }
+        if tokenKeys.want(ignorant, for: beginPause(request)) { return .waits }
+        request.pointee.wait = Request.Wait()
+        return .unverifiable
     }
 
     /// A password that was not right a moment ago is compared on another thread, for which the request waits.

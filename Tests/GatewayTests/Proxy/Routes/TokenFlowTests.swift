@@ -111,6 +111,31 @@ import Testing
         #expect(try ask(client, known).status == 401, "its key was taken back")
     }
 
+    @Test func eachIssuerOfARouteIsAskedForAnUnknownKey() throws {
+        let secret = Array("another secret that is long enough".utf8)
+        let (old, new) = (TestIssuer(id: "old", secret: secret), TestIssuer(id: "new", secret: secret))
+        let publisher = Publisher(old.keys)
+        let (first, second) = (try Publisher(TestIssuer().keys).serve(), try publisher.serve())
+        let backend = try TestBackend(named: "one")
+        var configuration = TestGateway.configuration([backend.address])
+        let behavior = RouteBehavior(auth: [.provider("first"), .provider("second")])
+        configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
+        configuration.authProviders = [
+            AuthProvider(
+                name: "first", .token(TokenTerms(keys: .url("http://\(first.address)/"), algorithms: [.hs256]))),
+            AuthProvider(
+                name: "second", .token(TokenTerms(keys: .url("http://\(second.address)/"), algorithms: [.hs256]))),
+        ]
+        let gateway = try TestGateway(configuration)
+        let client = try gateway.connect()
+        #expect(try ask(client, old.token(Self.claims)).status == 200)
+        publisher.keys.withLock { $0 = new.keys }
+        #expect(try ask(client, new.token(Self.claims)).status == 200)
+        #expect(backend.requests.last?["X-Consumer-Name"] == "second/anna")
+        #expect(try ask(client, TestIssuer(id: "none").token(Self.claims)).status == 401)
+        #expect(first.requests.count > 1 && second.requests.count > 1)
+    }
+
     @Test func anIssuerThatCanNotBeReachedIsNoReasonForA401() throws {
         let nobody = try TestBackend(answering: { _ in "HTTP/1.1 500 No\r\nContent-Length: 0\r\n\r\n" })
         let (gateway, backend) = try gateway(.url("http://\(nobody.address)/"))

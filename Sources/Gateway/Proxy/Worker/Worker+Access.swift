@@ -122,7 +122,6 @@ extension Worker where E: ~Copyable {
             let epoch = issuer.epoch.pointee.load(ordering: .acquiring)
             switch issuer.verdict(on: token, at: time) {
             case .valid(let identity):
-                if issuer.isDue(at: time) { tokenKeys.want(issuer, for: nil) }
                 let verified = Unmanaged.passRetained(VerifiedToken(shown.text, identity))
                 defer { verified.release() }
                 let left = identity.end + issuer.terms.leeway.seconds - Double(time.millisecondsSince1970) / 1000

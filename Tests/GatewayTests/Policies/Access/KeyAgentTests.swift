@@ -128,6 +128,16 @@ import Testing
         #expect(agent.turn(at: Self.begin + .seconds(600)) == [.read(Self.source)], "from time to time it looks")
     }
 
+    @Test func filesAreReadAgainAlthoughNobodyMissesAKey() {
+        let file = KeyAgent.Source.file("/keys.json")
+        var agent = KeyAgent(.follower(of: NodeID(2)))
+        _ = agent.serve([file])
+        #expect(agent.turn(at: Self.begin) == [.read(file)])
+        agent.noteRead(file, isGood: true, nil, at: Self.begin)
+        #expect(agent.nextDeadline == Self.begin + .seconds(10))
+        #expect(agent.turn(at: Self.begin + .seconds(10)) == [.read(file)])
+    }
+
     @Test func nobodyWaitsForAnIssuerThatHasLeft() {
         var agent = KeyAgent()
         _ = agent.serve([Self.source])

@@ -163,8 +163,8 @@ package struct KeyAgent: Sendable {
     private func refreshDue(_ source: Source, _ course: Course) -> Instant {
         guard course.fetches.isAtRest else { return .distantFuture }
         guard let readAt = course.readAt else { return course.retryAt }
-        // Files are looked at when tokens come.
-        guard case .url = source else { return .distantFuture }
+        // To read a file costs next to nothing, and a key that was taken out of it must not count for long.
+        guard case .url = source else { return course.retryAt }
         if case .follower = role, !course.isOwn { return .distantFuture }
         return max(readAt + Self.refreshPause, course.retryAt)
     }

@@ -47,13 +47,6 @@ package final class TokenIssuer: @unchecked Sendable {
         }
     }
 
-    /// Whether the keys should be read again because a token came. Those of a URL are read at fixed times, and those in the
-    /// gateway file change with it.
-    func isDue(at time: WallTime) -> Bool {
-        guard case .file = terms.keys else { return false }
-        return state.withLock { $0.readAt.millisecondsSince1970 } + 5000 <= time.millisecondsSince1970
-    }
-
     /// Nil where none count any more.
     private func keys(at time: WallTime) -> TokenKeys? {
         let state = state.withLock { $0 }

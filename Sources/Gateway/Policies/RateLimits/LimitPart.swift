@@ -23,6 +23,9 @@ package struct LimitPart: ~Copyable, Sendable {
         /// The owner has told all that it counts it.
         var isKnown = false
 
+        /// A refusal can hold for a day, and only the table of counts is bounded: it is forgotten after a second.
+        func isOver(at now: Instant) -> Bool { end <= now && min(refusedUntil, end + .seconds(1)) <= now }
+
         /// Gives back what is left.
         func returned(_ key: UInt64) -> LimitQuestion {
             LimitQuestion(key: key, terms: terms, waiting: 0, wanted: 0, returned: min(rest, terms.burst))
@@ -210,7 +213,7 @@ package struct LimitPart: ~Copyable, Sendable {
 
     /// The same of all that are over.
     mutating func endLeases(at now: Instant, _ ended: (UInt64, Lease) -> Void) {
-        for (key, lease) in leases.filter({ $0.value.end <= now && $0.value.refusedUntil <= now }) {
+        for (key, lease) in leases.filter({ $0.value.isOver(at: now) }) {
             ended(key, lease)
             leases[key] = nil
         }

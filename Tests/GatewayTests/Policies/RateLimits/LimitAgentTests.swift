@@ -51,6 +51,25 @@ import Testing
         expectLimitsHold(&cluster)
     }
 
+    @Test func aBorrowerForgetsRefusalsSoon() {
+        let (limiter, owner, begin) = (RateLimiter(), NodeID(2), Instant(nanoseconds: 1 << 40))
+        let terms = LimitTerms(RateLimit.Rate(requests: 1, span: .seconds(3600)))
+        var agent = LimitAgent(limiter)
+        let sight = LimitAgent.Sight(role: .borrower(of: owner), voters: 3, connected: [owner], openedConnections: 1)
+        agent.follow(sight, at: begin)
+        let waiter = PausedRequest(worker: 0, request: RequestSlot(0), number: 1)
+        agent.ask(LimitAsk(key: 7, terms: terms, waiter: waiter), at: begin)
+        _ = agent.turn(at: begin)
+        agent.received(.answers([LimitAnswer(key: 7, lent: 0, refused: .seconds(3600))]), from: owner, at: begin)
+        var isNews = false
+        _ = agent.turn(at: begin + .seconds(1))
+        let soon = limiter.counts.take(7, terms, at: begin + .seconds(1), isNews: &isNews)
+        _ = agent.turn(at: begin + .seconds(2))
+        let later = limiter.counts.take(7, terms, at: begin + .seconds(2), isNews: &isNews)
+        #expect(soon == .refused(.seconds(3599)) && later == .unknown)
+        withExtendedLifetime(limiter) {}
+    }
+
     @Test func notesAreReadAsTheyWereWritten() throws {
         let terms = LimitTerms(RateLimit.Rate(requests: 10, span: .seconds(1)))
         let notes: [LimitNote] = [

@@ -41,6 +41,18 @@ import Testing
         #expect(queue.removeNext() == [request(2)] && queue.next == nil)
     }
 
+    @Test func aPasswordIsKnownAgainAfterOneComparison() {
+        let known = KnownPasswords()
+        defer { known.deallocate() }
+        let digest = SecretDigest(of: "a")
+        for round in 0..<6 as Range<UInt64> {
+            let now = Instant(nanoseconds: 1 << 40) + .seconds(61 * round)
+            #expect(!known.contains(digest, at: now))
+            known.insert(digest, at: now)
+            #expect(known.contains(digest, at: now), "round \(round)")
+        }
+    }
+
     @Test func whoGuessesLeavesRoomForOthers() {
         var queue = PasswordQueue()
         func add(_ count: Int, from client: (Int) -> String) -> Int {

@@ -6,7 +6,7 @@ import TLS
 ///
 /// Each is kept as a fast hash with a key of this process, together with what the cluster has of the password: another one, or
 /// none, counts at once. In plain memory of a `PasswordChecker`, so that requests retain nothing.
-struct KnownPasswords: @unchecked Sendable {
+package struct KnownPasswords: @unchecked Sendable {
     private struct Place {
         var digest = SecretDigest(SecretDigest.InlineWords())
         /// Until when it is believed.
@@ -24,7 +24,7 @@ struct KnownPasswords: @unchecked Sendable {
     private let groups: UnsafeMutablePointer<Mutex<Group>>
     private let key: SecretDigest
 
-    init() {
+    package init() {
         var words = SecretDigest.InlineWords()
         (words.first, words.second) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
         (words.third, words.fourth) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
@@ -33,7 +33,7 @@ struct KnownPasswords: @unchecked Sendable {
         for index in 0..<Self.groupCount { (groups + index).initialize(to: Mutex(Group())) }
     }
 
-    func deallocate() {
+    package func deallocate() {
         groups.deinitialize(count: Self.groupCount)
         groups.deallocate()
     }
@@ -55,17 +55,18 @@ struct KnownPasswords: @unchecked Sendable {
         groups + Int(digest.words.first % UInt64(Self.groupCount))
     }
 
-    func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
+    package func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
         group(of: digest).pointee.withLock { group in
+            // It can also be at a place whose time is over.
             for index in group.places.indices where group.places[index].digest == digest {
-                return group.places[index].end > now
+                if group.places[index].end > now { return true }
             }
             return false
         }
     }
 
     /// Takes the place of the one that would be forgotten first.
-    func insert(_ digest: SecretDigest, at now: Instant) {
+    package func insert(_ digest: SecretDigest, at now: Instant) {
         group(of: digest).pointee.withLock { group in
             var oldest = 0
             for index in group.places.indices {

@@ -76,6 +76,17 @@ import Testing
         #expect(throws: expected) { try Self.terms.identity(of: token.claims, by: "accounts", at: .now()) }
     }
 
+    @Test func tokensOfEntraHaveTheirScopesAndGroups() throws {
+        var terms = Self.terms
+        terms.conditions = [.init(claim: "scp", values: ["write"])]
+        let groups = (0..<200).map { "\"g\($0)\"" }.joined(separator: ",")
+        let claims = """
+            "iss": "joe", "sub": "anna", "aud": "api", "scp": "read write", "groups": [\(groups)]
+            """
+        let anna = try #require(identity(verdict(TestIssuer().token(claims), terms)))
+        #expect(anna.groups.count == 200)
+    }
+
     @Test func timesHaveTheirLeeway() {
         #expect(identity(verdict(TestIssuer().token(Self.claims, lifetime: -30))) != nil)
         #expect(identity(verdict(TestIssuer().token(Self.claims, lifetime: -90))) == nil)

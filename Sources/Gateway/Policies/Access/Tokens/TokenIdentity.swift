@@ -4,7 +4,8 @@ import Posix
 package struct TokenIdentity: Hashable, Sendable {
     package enum Limit {
         package static let textBytes = 256
-        package static let groups = 100
+        /// As many as Microsoft Entra ID puts into a token.
+        package static let groups = 200
         package static let headerBytes = 1024
     }
 
@@ -49,7 +50,9 @@ extension TokenTerms {
         if claims["nbf"] != nil, claims.seconds("nbf").map({ now < $0 - leeway.seconds }) ?? true { throw .notYetValid }
         if !audiences.isEmpty, Set(audiences).isDisjoint(with: claims.texts("aud")) { throw .audience }
         for condition in conditions {
-            let values = claims.texts(condition.claim) + (condition.claim == "scope" ? claims.words("scope") : [])
+            // Microsoft Entra ID calls it `scp`.
+            let isScope = condition.claim == "scope" || condition.claim == "scp"
+            let values = claims.texts(condition.claim) + (isScope ? claims.words(condition.claim) : [])
             if Set(condition.values).isDisjoint(with: values) { throw .claim(condition.claim) }
         }
         guard let consumer = claims.texts(consumerClaim).first, Self.fitsHeader(consumer, TokenIdentity.Limit.textBytes)

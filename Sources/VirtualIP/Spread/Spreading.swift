@@ -51,6 +51,8 @@ package struct Spreading: Hashable, Sendable {
 
     let calm: Nanoseconds
     private var lead: Lead?
+    /// Their connections are at the leader, whose grants name them until it has heard that.
+    private var givenBack: Set<IPAddress> = []
 
     package init(calm: Nanoseconds = Spreading.calm) { self.calm = calm }
 
@@ -82,7 +84,7 @@ package struct Spreading: Hashable, Sendable {
     // MARK: Borrowing
 
     /// What this node has been lent, and nothing else.
-    private func borrow(_ conditions: Conditions) -> Turn {
+    private mutating func borrow(_ conditions: Conditions) -> Turn {
         let id = conditions.raft.id
         let isDrained = conditions.drained.contains(id)
         var turn = Turn(share: .borrowed([], boot: conditions.raft.lending.boot))
@@ -92,10 +94,8 @@ package struct Spreading: Hashable, Sendable {
         guard let borrowed = conditions.raft.borrowed, conditions.now < borrowed.validUntil else { return turn }
         let lent = borrowed.rights.map(IPAddress.init)
         let leaving = lent.filter { isDrained || conditions.loans[$0].map { $0.node == id && $0.isRecalled } ?? false }
-        let returned = lent.filter { address in
-            !conditions.isAble || conditions.refused.contains(address)
-                || leaving.contains(address) && conditions.deserted.contains(address)
-        }
+        givenBack = givenBack.intersection(lent).union(conditions.deserted.intersection(leaving))
+        let returned = lent.filter { !conditions.isAble || conditions.refused.contains($0) || givenBack.contains($0) }
         turn.lease = Lease(term: borrowed.grant.term, validUntil: borrowed.validUntil, claimableFrom: .zero)
         turn.share = .borrowed(
             lent.filter { !returned.contains($0) }, boot: conditions.raft.lending.boot)
@@ -110,6 +110,7 @@ package struct Spreading: Hashable, Sendable {
     // MARK: Lending
 
     private mutating func lend(_ conditions: Conditions, by lease: Lease) -> Turn {
+        givenBack = []
         var lead = self.lead?.term == lease.term ? self.lead! : begin(conditions, lease)
         lead.ended = lead.ended.filter { conditions.loans[$0.key] == $0.value }
         lead.begun = lead.begun.filter { conditions.loans[$0.key] != nil }

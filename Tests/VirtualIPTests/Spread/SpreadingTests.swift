@@ -99,6 +99,23 @@ private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(spreading.turn(drained).departing == [one, two])
     }
 
+    /// The mover is done as soon as the address is off this machine, which can be before the leader knows.
+    @Test func whatWasGivenBackIsNotClaimedAgain() {
+        var spreading = Spreading()
+        func returned(lent: [IPAddress], deserted: Set<IPAddress> = []) -> [Right]? {
+            var raft = status(leader: first)
+            raft.borrowed = Borrowed(
+                grant: GrantID(term: Term(3), round: 1), rights: lent.map(Right.init), validUntil: .distantFuture)
+            var conditions = conditions(raft, at: .zero + .seconds(1), [two: Loan(own, isRecalled: true, number: 2)])
+            conditions.deserted = deserted
+            return spreading.turn(conditions).wish?.returned
+        }
+        #expect(returned(lent: [one, two], deserted: [two]) == [Right(two)])
+        #expect(returned(lent: [one, two]) == [Right(two)])
+        #expect(returned(lent: [one]) == [])
+        #expect(returned(lent: [one, two]) == [], "it is lent anew")
+    }
+
     @Test func whoLeadsOrHasTheLoanHandsConnectionsOver() {
         let loans = Loans([one: Loan(first, number: 1), two: Loan(second, number: 2)])
         #expect(loans.pass([one, two], from: first, to: status(leader: first)))

@@ -219,6 +219,7 @@ package struct LimitAgent {
             end: question.since + Self.lease,
             refusedUntil: now + answer.refused)
         counts.withPart(of: answer.key) { $0.keep(lease, of: answer.key) }
+        nextTelling = min(nextTelling, now + Self.interval)
         if late.isEmpty { return }
         question.waiters = Array(late)
         question.told = 0

@@ -9,6 +9,7 @@ private let target: @Sendable (UnsafePointer<UInt8>, Int) -> Int32 =
     case "names": fuzzNames
     case "streams": fuzzStreams
     case "answers": fuzzAnswers
+    case "probes": fuzzProbes
     case "tokens": fuzzTokens
     default: fatalError("GWNODE_FUZZ_TARGET names no target of Tests/Fuzz/run")
     }

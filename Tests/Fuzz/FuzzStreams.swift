@@ -9,10 +9,16 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let fields = FieldTable()
     func take(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.gone) { return store.pointee.remove(channel) }
-        guard !channel.pointee.text.isEmpty else { return }
-        checkRequest(channel, fields)
-        store.pointee.pool.giveBack(&channel.pointee.text)
-        answer(channel, store)
+        if !channel.pointee.text.isEmpty {
+            checkRequest(channel, fields)
+            store.pointee.pool.giveBack(&channel.pointee.text)
+        }
+        StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
+        store.pointee.pool.giveBack(&channel.pointee.data)
+        channel.pointee.flags.insert(.wantsReceive)
+        // Every other request is read to its end before it is answered.
+        let isDue = channel.pointee.id & 2 != 0 || channel.pointee.flags.contains(.inputEnded)
+        if isDue, !channel.pointee.flags.contains(.outputEnded) { answer(channel, store) }
     }
     let preface = ConnectionPreface.text
     talk.receive(piece: UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount), take)

@@ -21,6 +21,14 @@ compile_posix() {
         -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/{,Coding/}*.swift -o "$compiled/Posix.o"
 }
 
+# compile_tls FLAG…
+compile_tls() {
+    local sources
+    mapfile -t sources < <(find Sources/TLS -name '*.swift')
+    swiftc "${swift_flags[@]}" "$@" -module-name TLS -emit-module \
+        -emit-module-path "$compiled/modules/TLS.swiftmodule" -c "${sources[@]}" -o "$compiled/TLS.o"
+}
+
 # compile_http NAME FLAG… FILE…
 compile_http() {
     local name=$1 sources

@@ -73,7 +73,8 @@ METHODS = ["GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "CONNECT"
 def main():
     target, folder = sys.argv[1], pathlib.Path(sys.argv[2])
     folder.mkdir(parents=True, exist_ok=True)
-    made = {"introduction": INTRODUCTIONS, "names": ANSWERS, "streams": STREAMS, "answers": REPLIES, "tokens": TOKENS}
+    made = {"introduction": INTRODUCTIONS, "names": ANSWERS, "streams": STREAMS, "answers": REPLIES, "probes": REPLIES,
+            "tokens": TOKENS}
     if target in made:
         for message in made[target]:
             (folder / hashlib.sha1(message).hexdigest()).write_bytes(message)

@@ -85,7 +85,7 @@ def clients(work: Path, binary: str) -> list[Client]:
     java = ["java", str(CLIENTS / "Visit.java")]
     return [
         Client("curl", "curl", [str(CLIENTS / "curl.sh")]),
-        Client("http2", "curl", [str(CLIENTS / "http2.sh")]),
+        Client("http2", "h2load", [str(CLIENTS / "http2.sh")]),
         *(
             Client(name, PYTHON, [PYTHON, str(CLIENTS / "visit.py"), name])
             for name in ("requests", "httpx", "h2", "urllib3", "aiohttp")

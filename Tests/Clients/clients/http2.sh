@@ -20,7 +20,6 @@ expect "requests side by side" \
     "$(curl --insecure --silent --parallel --parallel-max 50 --config "$work/urls" 2> /dev/null | sort | uniq -c | xargs)" "50 small"
 expect "version" "$(ask --output /dev/null --write-out '%{http_version}' "$url/http2-small")" 2
 
-command -v nghttp > /dev/null || exit 0
 nghttp "$url/http2-large" | cmp - "$work/large"
 nghttp --null-out --stat "$url/http2-small" "$url/target/a" | grep -q ' 200 '
 h2load --requests 2000 --clients 4 --max-concurrent-streams 32 "$url/http2-small" > "$work/load"

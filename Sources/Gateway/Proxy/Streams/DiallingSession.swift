@@ -46,8 +46,7 @@ enum DiallingSession {
         }
         if channel.pointee.answer.take(field.name, field.value) {
             // The same with a head: it has no end then.
-            guard channel.pointee.text.count <= carrier.pointee.headBytes else { return }
-            store.pointee.pool.append(field, to: &channel.pointee.text)
+            if hasRoomForHead(channel) { store.pointee.pool.append(field, to: &channel.pointee.text) }
         } else if field.role == .status {
             // Interim heads need no window, and would pile up while the client does not read.
             guard channel.pointee.text.count <= carrier.pointee.headBytes else {
@@ -58,6 +57,12 @@ enum DiallingSession {
             store.pointee.pool.append(field.value, to: &channel.pointee.text)
             store.pointee.pool.append(" \r\n", to: &channel.pointee.text)
         }
+    }
+
+    /// Interim heads that the worker has not taken yet can be as long as one head.
+    @inline(__always)
+    private static func hasRoomForHead(_ channel: UnsafeMutablePointer<StreamChannel>) -> Bool {
+        channel.pointee.text.count <= 2 * channel.pointee.carrier.pointee.headBytes
     }
 
     static func endHead(
@@ -71,7 +76,7 @@ enum DiallingSession {
             channel.pointee.restLength = head.rules.bodyLength(toHead: channel.pointee.form.isHead)
         }
         channel.pointee.form.isChunked = framing == .chunked
-        if channel.pointee.text.count <= carrier.pointee.headBytes {
+        if hasRoomForHead(channel) {
             withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
                 var output = HeadOutput(buffer)
                 HopFields.writeFraming(framing, to: &output)

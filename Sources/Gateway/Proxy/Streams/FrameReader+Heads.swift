@@ -43,10 +43,10 @@ extension FrameReader {
             return Carrier.OpenHead(channel: channel, rules: HeadRules(.trailer))
         }
         guard head.stream & 1 == 1 else { throw .protocolError }
-        let isNew = head.stream > carrier.pointee.lastStream
-        if isNew { carrier.pointee.lastStream = head.stream }
         // The client did not know yet that this one is over, or that nothing more is begun.
-        guard isNew, !carrier.pointee.isEnding else { return Carrier.OpenHead() }
+        guard head.stream > carrier.pointee.lastStream else { return Carrier.OpenHead(rules: HeadRules(.trailer)) }
+        carrier.pointee.lastStream = head.stream
+        if carrier.pointee.isEnding { return Carrier.OpenHead() }
         guard carrier.pointee.openStreams < carrier.pointee.allowedStreams else {
             let reason = UInt64(StreamError.refusedStream.rawValue)
             FrameWriter.write(.reset, on: head.stream, reason, bytes: 4, to: carrier)
@@ -98,9 +98,14 @@ extension FrameReader {
         let texts = carrier.pointee.store.pointee.texts
         var position = 0
         while var field = try carrier.pointee.decoder.next(block, at: &position, texts) {
-            guard let channel = carrier.pointee.openHead.channel, !carrier.pointee.openHead.isMalformed else {
+            guard let channel = carrier.pointee.openHead.channel else {
+                // A request under a number that is used up would never be answered, RFC 9113 section 5.1.1.
+                if carrier.pointee.openHead.rules.section == .trailer, field.name.first == .colon {
+                    throw .protocolError
+                }
                 continue
             }
+            if carrier.pointee.openHead.isMalformed { continue }
             if !field.isSound, !carrier.pointee.isServing { field.trim() }
             switch carrier.pointee.openHead.rules.judge(field) {
             case .isIdle: break

@@ -149,6 +149,66 @@ import Testing
         }
     }
 
+    private static let requests = [
+        ":method GET|:scheme http|:path /|:authority www.example.com",
+        ":method GET|:scheme http|:path /|:authority www.example.com|cache-control no-cache",
+        ":method GET|:scheme https|:path /index.html|:authority www.example.com|custom-key custom-value",
+    ]
+    private static let responses = [
+        ":status 302|cache-control private|date Mon, 21 Oct 2013 20:13:21 GMT|location https://www.example.com",
+        ":status 307|cache-control private|date Mon, 21 Oct 2013 20:13:21 GMT|location https://www.example.com",
+        ":status 200|cache-control private|date Mon, 21 Oct 2013 20:13:22 GMT|location https://www.example.com"
+            + "|content-encoding gzip|set-cookie foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1",
+    ]
+
+    /// RFC 7541 appendices C.3, C.4 and C.6. The last one begins with the size of its table, 256 bytes.
+    @Test(arguments: [
+        (
+            requests,
+            [
+                "828684410f7777772e6578616d706c652e636f6d", "828684be58086e6f2d6361636865",
+                "828785bf400a637573746f6d2d6b65790c637573746f6d2d76616c7565",
+            ]
+        ),
+        (
+            requests,
+            [
+                "828684418cf1e3c2e5f23a6ba0ab90f4ff", "828684be5886a8eb10649cbf",
+                "828785bf408825a849e95ba97d7f8925a849e95bb8e8b4bf",
+            ]
+        ),
+        (
+            responses,
+            [
+                "3fe101488264025885aec3771a4b6196d07abe941054d444a8200595040b8166e082a62d1bff6e919d29ad171863c78f0b97c8e9"
+                    + "ae82ae43d3", "4883640effc1c0bf",
+                "88c16196d07abe941054d444a8200595040b8166e084a62d1bffc05a839bd9ab77ad94e7821dd7f2e6c7b335dfdfcd5b3960d5af"
+                    + "27087f3672c1ab270fb5291f9587316065c003ed4ee5b1063d5007",
+            ]
+        ),
+    ])
+    func examplesOfTheStandardAreRead(heads: [String], blocks: [String]) throws {
+        var decoder = FieldDecoder()
+        let texts = UnsafeMutableRawPointer.allocate(byteCount: FieldDecoder.scratchCapacity, alignment: 1)
+        defer {
+            decoder.deallocate()
+            texts.deallocate()
+        }
+        for (head, block) in zip(heads, blocks) {
+            let digits = block.compactMap(\.hexDigitValue)
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(16 * digits[$0] + digits[$0 + 1]) }
+            var (lines, position) = ([String](), 0)
+            decoder.begin()
+            try bytes.withUnsafeBytes { bytes in
+                while let field = try decoder.next(bytes, at: &position, texts) {
+                    lines.append(
+                        [field.name, field.value].map { String(decoding: $0, as: UTF8.self) }.joined(separator: " "))
+                }
+            }
+            #expect(lines.joined(separator: "|") == head)
+        }
+    }
+
     @Test func everybodyKnowsTheSameFields() throws {
         var inflater: OpaquePointer?
         #expect(nghttp2_hd_inflate_new(&inflater) == 0)

@@ -175,6 +175,30 @@ import Testing
         #expect(try client.response(1).status == 414)
     }
 
+    /// CVE-2023-44487, CVE-2024-27316 and CVE-2019-9511.
+    @Test(arguments: [FloodKind.resets, .continuations, .windows])
+    func floodsOfStreamsEndTheConnection(kind: FloodKind) throws {
+        let text = String(repeating: "a", count: 60_000)
+        let backend = try TestBackend(answering: { _ in "HTTP/1.1 200 OK\r\nContent-Length: 60000\r\n\r\n\(text)" })
+        let gateway = try TestGateway([backend.address], takesHTTP2: true)
+        let client = try FrameWire(gateway, settings: [0, 4] + Frame.number(1))
+        client.opensWindows = false
+        let block = FrameWire.block(FrameWire.get())
+        for stream in stride(from: UInt32(1), to: 100_000, by: 2) where gateway.pool.statistics.floods[kind] == 0 {
+            switch (kind, stream) {
+            case (.resets, _):
+                try? client.send(
+                    Frame(.headers, flags: 5, stream: stream, block), Frame(.reset, stream: stream, Frame.number(8)))
+            case (_, 1): try client.send(Frame(.headers, flags: kind == .windows ? 5 : 1, stream: 1, block))
+            case (.windows, _):
+                _ = try? client.next(.data)
+                try? client.send(Frame(.windowUpdate, stream: 1, Frame.number(1)))
+            default: try? client.send(Frame(.continuation, stream: 1))
+            }
+        }
+        #expect(gateway.wait { gateway.pool.statistics.floods[kind] == 1 })
+    }
+
     /// CVE-2025-8671: the client sends no reset of its own.
     @Test func provokedResetsEndTheConnection() throws {
         let gateway = try TestGateway([], takesHTTP2: true)

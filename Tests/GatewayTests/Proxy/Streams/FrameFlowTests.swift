@@ -65,6 +65,50 @@ import Testing
         }
     }
 
+    /// RFC 9113 section 6.9.1. The request waits for a word that never comes, so that its window stays as it is.
+    @Test func dataBeyondTheWindowEndsItsStream() throws {
+        let silent = try TestBackend { wire, _ in _ = try wire.rest() }
+        var configuration = TestGateway.configuration([silent.address])
+        configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")])
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(ForwardTerms(upstream: "main", path: "/")))]
+        let client = try FrameWire(try TestGateway(configuration, takesHTTP2: true))
+        try client.request(1, FrameWire.post(), ends: false)
+        for _ in 0..<16 { try client.send(Frame(.data, stream: 1, [UInt8](repeating: 0, count: 16_384))) }
+        #expect(try client.response(1).reset == FrameVectorTests.Code.flowControl.rawValue)
+    }
+
+    /// RFC 9113 section 6.9.2.
+    @Test func settingsChangeTheWindowsOfOpenStreams() throws {
+        let (_, client) = try Self.open { _ in Self.answer(String(repeating: "a", count: 20_000)) }
+        client.opensWindows = false
+        func setWindows(_ size: UInt32) -> Frame { Frame(.settings, [0, 4] + Frame.number(size)) }
+        func take(_ wanted: Int) throws {
+            var count = 0
+            while count < wanted { count += try client.next(.data, on: 1).payload.count }
+            #expect(count == wanted)
+        }
+        try client.send(setWindows(5000))
+        try client.request(1, FrameWire.get())
+        try take(5000)
+        // It is 3,000 below nothing in between.
+        try client.send(setWindows(2000), Frame(.windowUpdate, stream: 1, Frame.number(4000)))
+        try take(1000)
+        try client.send(setWindows(9000))
+        try take(7000)
+    }
+
+    /// RFC 7541 section 4.2.
+    @Test func aSmallerTableIsAcknowledgedInTheNextHead() throws {
+        let (_, client) = try Self.open { _ in Self.answer("ok", "X-Own: again\r\n") }
+        try client.request(1, FrameWire.get())
+        #expect(try client.response(1)["x-own"] == "again")
+        try client.send(Frame(.settings, [0, 1] + Frame.number(0)))
+        try client.request(3, FrameWire.get())
+        let head = try client.next(.headers, on: 3)
+        #expect(head.payload.first == 0x20)
+        #expect(try client.inflate(head).contains { $0 == ("x-own", "again") })
+    }
+
     @Test func aSharedWindowOpensWhileMostOfItIsHeld() {
         var window = ReceiveWindow(1000)
         _ = window.receive(100)

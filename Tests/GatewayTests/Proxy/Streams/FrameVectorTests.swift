@@ -18,6 +18,8 @@ import Testing
         /// The stream alone does.
         case stream(Code)
         case status(Int)
+        /// A later request is answered.
+        case served(on: UInt32)
     }
 
     struct Vector: CustomTestStringConvertible, Sendable {
@@ -54,6 +56,10 @@ import Testing
         Vector(
             "4.1", "unknown flags are ignored", .status(200),
             [Frame(.ping, flags: 0xf6, [UInt8](repeating: 0, count: 8)), head()]),
+        Vector("4.1", "the reserved bit is ignored", .status(200), [head(stream: 1 << 31 | 1)]),
+        Vector(
+            "4.2", "the longest frame", .status(200),
+            [head(FrameWire.post(), flags: 4), Frame(.data, flags: 1, stream: 1, [UInt8](repeating: 0, count: 16_384))]),
         Vector(
             "4.2", "a frame that is too long", .connection(.frameSize),
             [head(flags: 4), Frame(.data, stream: 1, [UInt8](repeating: 0, count: 16_385))]),
@@ -70,7 +76,18 @@ import Testing
         Vector(
             "5.1", "data behind the end", .connection(.streamClosed), [head(stream: 3), Frame(.data, stream: 3, [1])]),
         Vector("5.1", "fields behind the end", .connection(.streamClosed), [head(stream: 3), head(stream: 3)]),
+        Vector(
+            "5.1", "data and trailers of a stream that is over are ignored", .served(on: 3),
+            [
+                head(FrameWire.post(), flags: 4), Frame(.reset, stream: 1, Frame.number(8)),
+                Frame(.data, stream: 1, [1]), head([("a", "b")]), head(stream: 3),
+            ]),
+        Vector(
+            "5.1", "a second request on a stream that is over", .connection(.protocolError),
+            [head(flags: 4), Frame(.reset, stream: 1, Frame.number(8)), head()]),
         Vector("5.1.1", "a stream with an even number", .connection(.protocolError), [head(stream: 2)]),
+        Vector(
+            "5.1.1", "a stream with a lower number", .connection(.protocolError), [head(stream: 5), head(stream: 3)]),
         Vector(
             "5.3.2", "a frame of the old priorities is ignored", .status(200),
             [Frame(.priority, stream: 3, Frame.number(1) + [9]), head()]),
@@ -88,6 +105,10 @@ import Testing
         Vector(
             "6.2", "more padding than head", .connection(.protocolError),
             [Frame(.headers, flags: 13, stream: 1, [9, 1])]),
+        Vector(
+            "6.2", "a head with padding and an old priority", .status(200),
+            [Frame(.headers, flags: 45, stream: 1, [2, 0, 0, 0, 0, 9] + FrameWire.block(FrameWire.get()) + [0, 0])]),
+        Vector("6.3", "a priority of stream 0", .connection(.protocolError), [Frame(.priority, [0, 0, 0, 1, 9])]),
         Vector("6.3", "a priority that is too short", .connection(.frameSize), [Frame(.priority, stream: 1, [0])]),
         Vector("6.4", "a reset of stream 0", .connection(.protocolError), [Frame(.reset, Frame.number(8))]),
         Vector(
@@ -120,6 +141,15 @@ import Testing
             "6.9.1", "a window beyond all bounds", .connection(.flowControl),
             [Frame(.windowUpdate, Frame.number(0x7fff_ffff))]),
         Vector(
+            "6.9.1", "a stream's window beyond all bounds", .stream(.flowControl),
+            [head(FrameWire.post(), flags: 4), Frame(.windowUpdate, stream: 1, Frame.number(0x7fff_ffff))]),
+        Vector(
+            "6.9.2", "settings that take a window beyond all bounds", .connection(.flowControl),
+            [
+                head(FrameWire.post(), flags: 4), Frame(.windowUpdate, stream: 1, Frame.number(0x7fff_0000)),
+                setting(4, 65_536),
+            ]),
+        Vector(
             "6.10", "a continuation of nothing", .connection(.protocolError),
             [Frame(.continuation, flags: 4, stream: 1)]),
         Vector(
@@ -128,6 +158,9 @@ import Testing
                 head(flags: 1), Frame(.continuation, stream: 1),
                 Frame(.continuation, flags: 4, stream: 1, FrameWire.block([("a", "b")])),
             ]),
+        Vector(
+            "7", "a reset with an unknown reason", .served(on: 3),
+            [head(flags: 4), Frame(.reset, stream: 1, Frame.number(999)), head(stream: 3)]),
     ]
 
     static let messageVectors: [Vector] = [
@@ -217,9 +250,19 @@ import Testing
             try client.request(5, FrameWire.get())
             #expect(try client.response(5).status == 200)
         case .status(let status): #expect(try client.response(1).status == status)
+        case .served(let stream): #expect(try client.response(stream).status == 200)
         }
         // What breaks the rules reaches no backend.
         if case .stream = vector.outcome { #expect(backend.requests.count <= 2) }
         #expect(!backend.requests.contains { $0["host"] != "test" })
+    }
+
+    /// RFC 9113 section 3.4.
+    @Test func aWrongPrefaceEndsTheConnection() throws {
+        let backend = try TestBackend(named: "one")
+        let client = try FrameWire(try TestGateway([backend.address], takesHTTP2: true), greeting: false)
+        try client.wire.send(FrameWire.preface.dropLast() + [0] + Frame(.settings).bytes + Self.head().bytes)
+        #expect(throws: FrameWire.Failure.self) { try client.response(1) }
+        #expect(backend.requests.isEmpty)
     }
 }

@@ -43,7 +43,9 @@ def gateway(
         place = host(list(backends).index("issuer"))
         routes.append({"host": place, "path": "/private", "upstream": "issuer", "auth": ["issuer"]})
         keys = f"http://127.0.0.1:{backends['issuer'][0]}/keys"
-        providers.append({"name": "issuer", "type": "jwt", "issuer": "issuer", "audiences": ["shop"], "keys": keys})
+        algorithms = [f"{kind}{bits}" for kind in ("RS", "PS", "ES", "HS") for bits in (256, 384, 512)] + ["EdDSA"]
+        terms = {"issuer": "issuer", "audiences": ["shop"], "keys": keys, "algorithms": algorithms}
+        providers.append({"name": "issuer", "type": "jwt", **terms})
     if "sign-on" in backends:
         place = host(list(backends).index("sign-on"))
         routes.append({"host": place, "path": "/private", "upstream": "sign-on", "auth": ["sign-on"]})

@@ -1,6 +1,7 @@
 """Signs tokens with PyJWT, shows its keys, and says whom the gateway has named: issuer.py PORT."""
 
 import json
+import os
 import sys
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -8,10 +9,12 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 import jwt
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
 from jwt.algorithms import get_default_algorithms
 
 ALGORITHMS = get_default_algorithms()
+# The second curve of an algorithm.
+OTHER_NAMES = {"Ed448": "EdDSA"}
 
 
 def make_keys() -> dict[str, Any]:
@@ -20,7 +23,8 @@ def make_keys() -> dict[str, Any]:
     keys: dict[str, Any] = {f"{kind}{bits}": shared for kind in ("RS", "PS") for bits in (256, 384, 512)}
     curves = {"ES256": ec.SECP256R1(), "ES384": ec.SECP384R1(), "ES512": ec.SECP521R1()}
     keys |= {name: ec.generate_private_key(curve) for name, curve in curves.items()}
-    return keys | {"EdDSA": ed25519.Ed25519PrivateKey.generate()}
+    keys |= {f"HS{bits}": os.urandom(64) for bits in (256, 384, 512)}
+    return keys | {"EdDSA": ed25519.Ed25519PrivateKey.generate(), "Ed448": ed448.Ed448PrivateKey.generate()}
 
 
 class Issuer(BaseHTTPRequestHandler):
@@ -50,9 +54,10 @@ class Issuer(BaseHTTPRequestHandler):
     def name_of_key(self, algorithm: str) -> str:
         return f"{algorithm}-{self.generation}"
 
-    def public(self, algorithm: str) -> dict[str, Any]:
-        public = ALGORITHMS[algorithm].to_jwk(self.keys[algorithm].public_key(), as_dict=True)
-        return public | {"kid": self.name_of_key(algorithm), "alg": algorithm, "use": "sig"}
+    def public(self, name: str) -> dict[str, Any]:
+        key, algorithm = self.keys[name], OTHER_NAMES.get(name, name)
+        public = ALGORITHMS[algorithm].to_jwk(key if isinstance(key, bytes) else key.public_key(), as_dict=True)
+        return public | {"kid": self.name_of_key(name), "alg": algorithm, "use": "sig"}
 
     def token(self, words: dict[str, str]) -> str:
         algorithm = words.pop("algorithm")
@@ -60,7 +65,7 @@ class Issuer(BaseHTTPRequestHandler):
         claims |= {name: int(text) if text.isdigit() else text for name, text in words.items()}
         claims = {name: value for name, value in claims.items() if value != ""}
         headers = {"kid": self.name_of_key(algorithm)}
-        return jwt.encode(claims, self.keys[algorithm], algorithm=algorithm, headers=headers)
+        return jwt.encode(claims, self.keys[algorithm], algorithm=OTHER_NAMES.get(algorithm, algorithm), headers=headers)
 
     def log_message(self, *_: object) -> None:
         """Nothing."""

@@ -7,6 +7,7 @@ import urllib.request
 from urllib.parse import urlencode
 
 ALGORITHMS = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
+ALGORITHMS += ["Ed448", "HS256", "HS384", "HS512"]
 URL = sys.argv[1]
 
 

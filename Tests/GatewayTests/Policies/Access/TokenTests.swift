@@ -100,9 +100,11 @@ import Testing
         var terms = Self.terms
         terms.keys = .text(vector[2])
         // The public key, as everybody knows it, taken for a secret.
-        let impostor = TestIssuer(id: "", secret: Array(vector[2].utf8)).sign(
-            "{\"alg\": \"HS256\"}", "{\(Self.claims)}")
-        #expect(identity(verdict(impostor, terms)) == nil)
+        let impostor = TestIssuer(secret: Array(vector[2].utf8))
+        let forged = impostor.sign("{\"alg\": \"HS256\"}", "{\(Self.claims), \"exp\": 1e10}")
+        #expect(identity(verdict(forged, terms)) == nil)
+        terms.keys = .text(impostor.keys)
+        #expect(identity(verdict(forged, terms)) != nil, "it is good where that is the secret")
         for algorithm in ["none", "None", "", "hs256", "HS255"] {
             let text = TestIssuer().token(Self.claims, algorithm: algorithm)
             #expect(SignedToken(Array(text.utf8)) == nil)

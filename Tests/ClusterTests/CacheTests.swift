@@ -5,7 +5,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// A backend of pages that expire after a second. It counts who asks, and can have them wait.
+/// A backend of pages that expire after a second, but for those below /page/plain. It counts who asks, and can have them wait.
 private final class PageBackend: Sendable {
     let address: SocketAddress
     private let listener: Int32
@@ -53,8 +53,10 @@ private final class PageBackend: Sendable {
                 return state.isHeld
             }
             while state.withLock({ $0.isHeld }) { _ = poll(nil, 0, 1) }
-            let text =
-                "HTTP/1.1 200 OK\r\nCache-Control: max-age=\(isHeld ? 60 : 1)\r\nContent-Length: 4\r\n\r\npage"
+            let lenience = path.hasPrefix("/page/lenient") ? ", stale-while-revalidate=600" : ""
+            let control =
+                path.hasPrefix("/page/plain") ? "" : "Cache-Control: max-age=\(isHeld ? 60 : 1)\(lenience)\r\n"
+            let text = "HTTP/1.1 200 OK\r\n\(control)Content-Length: 4\r\n\r\npage"
             guard Glibc.send(connection, text, text.utf8.count, Int32(MSG_NOSIGNAL)) == text.utf8.count else { return }
         }
     }
@@ -75,10 +77,10 @@ extension ClusterTests {
     @Suite struct CacheTests {
         private static let clients = 1000
 
-        private func cluster(_ backend: PageBackend) throws -> TestCluster {
+        private func cluster(_ backend: PageBackend, _ cache: String = "true") throws -> TestCluster {
             let cluster = try TestCluster()
             let file = cluster.gatewayFile()
-                .replacing("routes: [", with: "routes: [{ path: \"/page\", upstream: \"pages\", cache: true }, ")
+                .replacing("routes: [", with: "routes: [{ path: \"/page\", upstream: \"pages\", cache: \(cache) }, ")
                 .replacing(
                     "upstreams: [", with: "upstreams: [{ name: \"pages\", backends: [\"\(backend.address)\"] }, ")
             let path = "\(cluster.directory)/pages.json5"
@@ -135,6 +137,47 @@ extension ClusterTests {
             }
             print("cache: \(Self.clients) clients of three nodes led to so many requests: \(counts)")
             #expect(counts.last == 1, "\(counts)\n\(cluster.logs())")
+        }
+
+        @Test func aPurgeReachesAllNodes() throws {
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let cluster = try cluster(backend, "{ lifetime: \"1h\" }")
+            func isHit(_ node: TestCluster.Node, _ path: String) -> Bool {
+                let status = try? BlockingClient.get(node.proxy, path).fields["cache-status"]
+                return status?.contains("hit") == true && status?.contains("other-node") == false
+            }
+            for node in cluster.nodes {
+                for path in ["/page/plain/a", "/page/plain/b"] {
+                    try #require(eventually { isHit(node, path) ? true : nil } == true)
+                }
+            }
+            let (status, output) = try cluster.runUntilTaken(["cache", "purge", "/page/plain/a"])
+            try #require(status == 0, "\(output)")
+            for node in cluster.nodes {
+                #expect(eventually { isHit(node, "/page/plain/a") ? nil : true } == true)
+                #expect(isHit(node, "/page/plain/b"))
+            }
+        }
+
+        /// Each node asks itself for the pages that it owns.
+        @Test func nobodyWaitsForARevalidation() throws {
+            let backend = try PageBackend()
+            defer { backend.stop() }
+            let cluster = try cluster(backend)
+            var isServed = false
+            // On a busy machine, a node may give no sign in time: then the next page counts.
+            for attempt in 0..<20 where !isServed {
+                let path = "/page/lenient/\(attempt)"
+                try expire([path], at: cluster.nodes)
+                backend.hold(true)
+                isServed = cluster.nodes.allSatisfy {
+                    var client = try? BlockingClient($0.proxy, timeoutMilliseconds: 2000)
+                    return (try? client?.request("GET", path, fields: ["Host": "shop.test"]))?.status == 200
+                }
+                backend.hold(false)
+            }
+            #expect(isServed, "\(cluster.logs())")
         }
 
         /// Some of the pages are with the node that dies, or that hangs, while the others wait for it.

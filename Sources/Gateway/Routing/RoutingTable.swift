@@ -91,7 +91,7 @@ package final class RoutingTable: @unchecked Sendable {
             bound = max(bound, Int(id) + 1)
             return (runtime.counters, id)
         }
-        securing += cacheNodes.others.map(\.client)
+        securing += cacheNodes.members.map(\.client)
         registry.sweep(oldestAdopted: oldestAdopted)
         self.generation = generation
         self.consumers = consumers

@@ -236,10 +236,10 @@ final class GatewayNode: Sendable {
         let control = ServingControl(
             node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
             issuerKeys: issuerKeys, encryption: encryption,
-            neighbours: CacheNeighbours(of: configuration.node.id) {
-                let peers = raft.status?.peers ?? []
-                return Dictionary(peers.compactMap { peer in peer.resolved.map { (peer.id, $0) } }) { first, _ in first
-                }
+            neighbours: CacheNeighbours(of: configuration.node.id, secret: serving.supplement.current.cacheSecret) {
+                var addresses = [configuration.node.id: raft.listenAddress]
+                for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
+                return addresses
             }, configureVirtualIP: { addresses.configure($0, ports: $1) },
             adopted: { configuration in
                 proposals.replaceBackends(of: configuration)

@@ -19,7 +19,7 @@ final class StoredResource: @unchecked Sendable {
     fileprivate var failedUntil = Instant.zero
     /// Answers of it were kept, so that it is worth asking another node for them.
     fileprivate var wasKept = false
-    /// Until then no other node is asked: it has just brought an answer that some have no use for, or none.
+    /// Until then no other node is asked: it has just brought an answer that some have no use for, or none, or it has missed a change.
     fileprivate var fetchedHereUntil = Instant.zero
     fileprivate var latestUse = Instant.zero
     /// Among those of its shelf.
@@ -80,22 +80,27 @@ struct AnswerShelf: @unchecked Sendable {
         if !question.isPersonal || known != nil,
             let filling = filling(in: resource, for: question, head, source, fields, at: now)
         {
-            if let stale, stale.rest(at: now) + stale.lifetime.whileRevalidating > 0 { return .answer(stale) }
+            if let stale, stale.servesWhileRevalidated(at: now) { return .answer(stale) }
             guard let waiter = question.waiter else { return .busy }
             filling.waiters.append(waiter)
             return .wait
         }
-        let node = node(for: question, of: resource, at: now)
+        let node = node(for: question, of: resource, stale, at: now)
         let request = UnsafeRawBufferPointer(rebasing: source[..<head.byteCount])
         let filling = Filling(question, of: resource, request: request, isElsewhere: node != nil, at: now)
         resource.fillings.append(filling)
         return node.map { .ask(filling, known, node: $0) } ?? .fetch(filling, known)
     }
 
-    /// The other node that is to bring the answer; nil: this one asks the backend.
-    private func node(for question: CacheQuestion, of resource: StoredResource, at now: Instant) -> Int? {
+    /// The node that is to bring the answer; nil: the request goes to the backend.
+    private func node(
+        for question: CacheQuestion, of resource: StoredResource, _ stale: StoredAnswer?, at now: Instant
+    ) -> Int? {
         guard resource.wasKept, resource.fetchedHereUntil <= now, !question.isPersonal else { return nil }
-        return question.owners.owner(of: question.key, listener: question.listener, at: now)
+        if let owner = question.owners.owner(of: question.key, listener: question.listener, at: now) { return owner }
+        // This node asks itself, so that the client does not have to wait.
+        guard stale?.servesWhileRevalidated(at: now) == true else { return nil }
+        return question.owners.own(listener: question.listener, at: now)
     }
 
     /// Nil if there is none, and none is to be made, or the place is that of another one.
@@ -182,8 +187,13 @@ struct AnswerShelf: @unchecked Sendable {
 
     // Forgetting.
 
-    mutating func forget(_ hash: UInt64, _ key: UnsafeRawBufferPointer) {
-        if let resource = resources[hash], key.elementsEqual(resource.key) { remove(resource) }
+    mutating func forget(_ hash: UInt64, _ key: UnsafeRawBufferPointer, at now: Instant) {
+        guard let resource = resources[hash], key.elementsEqual(resource.key) else { return }
+        // Other nodes have not seen the change, and keep for so long what was there before it.
+        let longest = resource.answers.map(\.lifetime.fresh).max() ?? 0
+        resource.fetchedHereUntil = max(resource.fetchedHereUntil, now + .seconds(UInt64(longest)))
+        (resource.passedUntil, resource.passedUntilForPersons) = (.zero, .zero)
+        change(resource) { $0.removeAnswers { _ in true } }
     }
 
     private mutating func remove(_ resource: StoredResource) {

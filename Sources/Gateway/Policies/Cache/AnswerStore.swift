@@ -87,9 +87,9 @@ package final class AnswerStore: @unchecked Sendable {
     }
 
     /// The resource has changed.
-    package func forget(_ key: UnsafeRawBufferPointer) {
+    package func forget(_ key: UnsafeRawBufferPointer, at now: Instant) {
         let hash = hash(key)
-        onShelf(of: hash) { $0.forget(hash, key) }
+        onShelf(of: hash) { $0.forget(hash, key, at: now) }
     }
 
     package func purge(_ purge: CachePurge) {

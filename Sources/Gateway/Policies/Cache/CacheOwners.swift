@@ -4,7 +4,7 @@ import TLS
 
 /// The nodes that bring each other what their caches have.
 package struct CacheNodes: Hashable, Sendable {
-    package struct Other: Hashable, Sendable {
+    package struct Member: Hashable, Sendable {
         package var id: UInt64
         /// Of its Raft port.
         package var address: SocketAddress
@@ -19,14 +19,15 @@ package struct CacheNodes: Hashable, Sendable {
     }
 
     package var own: UInt64
-    package var others: [Other]
+    /// Those that can be asked, also this one.
+    package var members: [Member]
 
-    package init(own: UInt64, others: [Other]) {
+    package init(own: UInt64, members: [Member]) {
         self.own = own
-        self.others = others
+        self.members = members
     }
 
-    package static let none = CacheNodes(own: 0, others: [])
+    package static let none = CacheNodes(own: 0, members: [])
 }
 
 /// Which node fetches what, in plain memory of a routing table.
@@ -36,6 +37,7 @@ package struct CacheNodes: Hashable, Sendable {
 package struct CacheOwners {
     struct Node {
         var id: UInt64
+        var isOwn: Bool
         /// Whose requests its connections are for: see `ListenerTerms.name`.
         var listener: UInt64
         var backend: BackendSlot
@@ -55,7 +57,7 @@ package struct CacheOwners {
         let listeners = configuration.routes.contains { $0.behavior.cache != nil } ? configuration.listeners : []
         self.nodes = memory.copy(
             listeners.flatMap { listener -> [Node] in
-                nodes.others.map { node -> Node in
+                nodes.members.map { node -> Node in
                     // No upstream has such a name.
                     let key = BackendKey(upstream: "cache of \(listener.name)", address: node.address)
                     let (counters, id) = register(key)
@@ -64,7 +66,8 @@ package struct CacheOwners {
                         address: node.address, weight: 1, isUsable: true, isBackup: false, counters: counters,
                         security: Unmanaged.passUnretained(node.client), version: .http1, runtimeID: id)
                     let greeting = UnsafeRawBufferPointer(memory.copy(VisitorGreeting.bytes(name)))
-                    return Node(id: node.id, listener: name, backend: backend, greeting: greeting)
+                    return Node(
+                        id: node.id, isOwn: node.id == nodes.own, listener: name, backend: backend, greeting: greeting)
                 }
             })
     }
@@ -80,11 +83,20 @@ package struct CacheOwners {
     /// The place of the other node that fetches what has this key; nil: this one does.
     func owner(of key: UnsafeRawBufferPointer, listener: UInt64, at now: Instant) -> Int? {
         let hash = StableHash.hash(key)
-        let able = nodes.indices.filter {
+        let others = able(listener: listener, at: now).filter { !nodes[$0].isOwn }
+        let owner = Self.owner(of: hash, among: [own] + others.map { nodes[$0].id })
+        return others.first { nodes[$0].id == owner }
+    }
+
+    /// The place of this node.
+    func own(listener: UInt64, at now: Instant) -> Int? {
+        able(listener: listener, at: now).first { nodes[$0].isOwn }
+    }
+
+    private func able(listener: UInt64, at now: Instant) -> [Int] {
+        nodes.indices.filter {
             nodes[$0].listener == listener && !nodes[$0].backend.counters.pointee.isPassedOver(at: now)
         }
-        let owner = Self.owner(of: hash, among: [own] + able.map { nodes[$0].id })
-        return able.first { nodes[$0].id == owner }
     }
 
     package static func owner(of key: UInt64, among nodes: [UInt64]) -> UInt64? {

@@ -106,6 +106,9 @@ package final class StoredAnswer: @unchecked Sendable {
     /// For which it stays fresh, in seconds; negative once it is stale.
     func rest(at now: Instant) -> Int64 { lifetime.fresh - age(at: now) }
 
+    /// RFC 5861 section 3.
+    func servesWhileRevalidated(at now: Instant) -> Bool { rest(at: now) + lifetime.whileRevalidating > 0 }
+
     /// The first value of a field.
     func value(of name: StaticString) -> UnsafeRawBufferPointer? {
         let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)

@@ -3,29 +3,32 @@ import Posix
 import Raft
 import TLS
 
-/// Knows which other nodes can be asked for what their caches have. Confined to the control thread.
+/// Knows which nodes can be asked for what their caches have. Confined to the control thread.
 final class CacheNeighbours {
     private let own: NodeID
-    /// Where Raft reaches the others.
+    /// By which this node lets others in; nil: it does not.
+    private let secret: SharedSecret?
+    /// Of the Raft ports.
     private let addresses: () -> [NodeID: SocketAddress]
     /// Made of the secret that each has told last.
     private var clients: [NodeID: (secret: SharedSecret, client: TLSClient)] = [:]
 
-    init(of own: NodeID, addresses: @escaping () -> [NodeID: SocketAddress]) {
+    init(of own: NodeID, secret: SharedSecret?, addresses: @escaping () -> [NodeID: SocketAddress]) {
         self.own = own
+        self.secret = secret
         self.addresses = addresses
     }
 
-    /// Those with an open connection that take such questions.
+    /// This one and those with an open connection, if they take such questions.
     func nodes(in view: ClusterView) -> CacheNodes {
         let addresses = addresses()
-        let others = view.connected.compactMap { node -> CacheNodes.Other? in
-            guard let secret = view.sightings[node]?.supplement.cacheSecret, let address = addresses[node],
-                let client = client(of: node, secret)
+        let members = Set(view.connected).union([own]).compactMap { node -> CacheNodes.Member? in
+            guard let secret = node == own ? secret : view.sightings[node]?.supplement.cacheSecret,
+                let address = addresses[node], let client = client(of: node, secret)
             else { return nil }
-            return CacheNodes.Other(id: node.number, address: address, client: client)
+            return CacheNodes.Member(id: node.number, address: address, client: client)
         }
-        return CacheNodes(own: own.number, others: others.sorted { $0.id < $1.id })
+        return CacheNodes(own: own.number, members: members.sorted { $0.id < $1.id })
     }
 
     /// Connections to a node are good for as long as this stays the same.

@@ -42,7 +42,7 @@ import Testing
             case .ask, .busy, .wait, .pass: wrong += 1
             }
             most = max(most, store.byteCount)
-            if random.below(100) == 0 { withKey(Int(random.below(2000)), store.forget) }
+            if random.below(100) == 0 { withKey(Int(random.below(2000))) { store.forget($0, at: now) } }
             if random.below(1000) == 0 { store.purge(.path("/\(random.below(50))", host: nil)) }
         }
         #expect(wrong == 0)
@@ -55,8 +55,10 @@ import Testing
             bytes += answer.body.bytes.count
         }
         #expect(answers == store.answerCount && bytes < store.byteCount && bytes > Self.limit / 2)
-        for number in sizes.indices { withKey(number, store.forget) }
-        #expect(store.byteCount == 0 && store.answerCount == 0)
+        for number in sizes.indices { withKey(number) { store.forget($0, at: now) } }
+        #expect(store.answerCount == 0)
+        store.purge(.path("/", host: nil))
+        #expect(store.byteCount == 0)
     }
 
     /// Its client may have stopped reading.

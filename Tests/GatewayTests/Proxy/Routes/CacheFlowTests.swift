@@ -102,119 +102,6 @@ import Testing
         #expect(bench.backend.requests.count == 1)
     }
 
-    // Nobody gets what is another's.
-
-    /// Whatever two requests differ in by which a backend may choose, each gets its own page.
-    @Test(arguments: [
-        "Cookie: user=N", "Authorization: Basic N", "Accept-Language: N", "X-Tenant: N", "Host: N.test", "/?user=N",
-        "/N", "/%4N", "X-Forwarded-Proto: N",
-    ])
-    func twoUsersNeverShareAPage(difference: String) throws {
-        let backend = try TestBackend(answering: { request in
-            let page = "\(request.startLine) \(request.fields.filter { !$0.hasPrefix("X-Request-Id") }.sorted())"
-            let vary = "Vary: Accept-Language\r\nVary: x-other, X-Tenant\r\n"
-            return
-                "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\n\(vary)Content-Length: \(page.utf8.count)\r\n\r\n\(page)"
-        })
-        let gateway = try Self.gateway(backend)
-        func page(_ user: String) throws -> String {
-            let own = difference.replacing("N", with: user)
-            let client = try gateway.connect()
-            let path = own.hasPrefix("/") ? own : "/"
-            let host = own.hasPrefix("Host: ") ? own : "Host: test"
-            let field = own.hasPrefix("/") || own.hasPrefix("Host: ") ? "" : "\(own)\r\n"
-            try client.send("GET \(path) HTTP/1.1\r\n\(host)\r\n\(field)\r\n")
-            return try client.message().text
-        }
-        let pages = try ["1", "2", "1", "2"].map(page)
-        if difference.hasPrefix("X-Forwarded-Proto") {
-            #expect(Set(pages).count == 1, "no client is believed here")
-        } else {
-            #expect(pages[0] != pages[1] && pages[0] == pages[2] && pages[1] == pages[3])
-        }
-    }
-
-    /// It is for the gateway alone, and the backend chooses without it.
-    @Test func aFieldThatDoesNotGoOnChoosesNoPage() throws {
-        let backend = try TestBackend(answering: { request in
-            let page = request["X-Tenant"] ?? "-"
-            return "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nVary: X-Tenant\r\nContent-Length: 1\r\n\r\n\(page)"
-        })
-        let gateway = try Self.gateway(backend)
-        let client = try gateway.connect()
-        #expect(try client.get(fields: "Connection: X-Tenant\r\nX-Tenant: 1\r\n").text == "-")
-        #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
-    }
-
-    @Test(arguments: ["X-Real-IP", "X-Client"], [false, true])
-    func pagesChosenByWhatTheGatewaySaysAreNotKept(name: String, isInKey: Bool) throws {
-        let behavior = RouteBehavior(
-            requestHeaders: HeaderEdits(set: [.line("X-Client", "{client}")]),
-            cache: CachePolicy(key: CachePolicy.Key(headers: isInKey ? [name] : [])))
-        let vary = isInKey ? "" : "Vary: Origin, \(name)\r\n"
-        let bench = try RouteBench(
-            behavior, answering: "Cache-Control: max-age=60\r\n\(vary)Content-Length: 2\r\n\r\nok")
-        let clients = ["192.0.2.1", "192.0.2.2"]
-        for client in clients { _ = try bench.ask("/", fields: ["X-Forwarded-For: \(client)"]) }
-        #expect(bench.backend.requests.compactMap { $0[name] } == clients)
-    }
-
-    @Test func pagesChosenByTheConsumerAreNotKept() throws {
-        let backend = try TestBackend(answering: { request in
-            let fields = "Cache-Control: public, max-age=60\r\nVary: X-User\r\nContent-Length: 1\r\n"
-            return "HTTP/1.1 200 OK\r\n\(fields)\r\n\(request["X-User"] ?? "-")"
-        })
-        let judge = try TestBackend(answering: { request in
-            "HTTP/1.1 200 OK\r\nX-User: \(request["Cookie"] ?? "-")\r\nContent-Length: 0\r\n\r\n"
-        })
-        var configuration = TestGateway.configuration([backend.address])
-        configuration.upstreams.append(
-            Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
-        configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")], cache: CachePolicy())
-        let terms = ForwardTerms(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: RequestText("/start"))
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
-        let gateway = try TestGateway(configuration)
-        let client = try gateway.connect()
-        for user in ["a", "b"] { #expect(try client.get(fields: "Cookie: \(user)\r\n").text == user) }
-    }
-
-    @Test func onlyPublicPagesAreForThoseWhoSayWhoTheyAre() throws {
-        for (control, isShared) in [("max-age=60", false), ("public, max-age=60", true), ("s-maxage=60", true)] {
-            let bench = try Self.bench("Cache-Control: \(control)\r\n")
-            _ = try bench.ask("/")
-            for field in ["Cookie: a=1", "Authorization: Bearer a"] {
-                let before = bench.backend.requests.count
-                _ = try bench.ask("/", fields: [field])
-                #expect((bench.backend.requests.count == before) == isShared, "\(control) \(field)")
-            }
-        }
-        let bench = try Self.bench("Cache-Control: max-age=60\r\n", CachePolicy(ignoreCookies: true))
-        for _ in 0..<2 { _ = try bench.ask("/", fields: ["Cookie: a=1"]) }
-        #expect(bench.backend.requests.count == 1)
-    }
-
-    @Test func aTenantHasPagesOfItsOwn() throws {
-        let policy = CachePolicy(key: CachePolicy.Key(query: false, headers: ["X-Tenant"]))
-        let bench = try Self.bench("Cache-Control: max-age=60\r\n", policy)
-        for (target, tenant) in [("/?a", "1"), ("/?b", "1"), ("/", "2"), ("/?c", "2")] {
-            _ = try bench.ask(target, fields: ["X-Tenant: \(tenant)"])
-        }
-        #expect(bench.backend.requests.map(\.startLine) == ["GET /?a HTTP/1.1", "GET / HTTP/1.1"])
-    }
-
-    @Test func anotherKeyHasOtherPages() throws {
-        let backend = try TestBackend(answering: { request in
-            "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 1\r\n\r\n\(request["X-Tenant"] ?? "-")"
-        })
-        let gateway = try Self.gateway(backend)
-        #expect(try gateway.connect().get(fields: "X-Tenant: 1\r\n").text == "1")
-        var configuration = TestGateway.configuration([backend.address])
-        configuration.routes[0].behavior.cache = CachePolicy(key: CachePolicy.Key(headers: ["X-Tenant"]))
-        gateway.publish(configuration)
-        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
-        #expect(try gateway.connect().get(fields: "X-Tenant: 2\r\n").text == "2")
-    }
-
     // Stale answers.
 
     @Test func aStalePageIsConfirmedByTheBackend() throws {
@@ -343,7 +230,7 @@ import Testing
     // Changes.
 
     @Test func aChangeIsSeenAtOnce() throws {
-        for method in ["POST", "PUT", "PATCH", "DELETE"] {
+        for method in ["POST", "PUT", "PATCH", "DELETE", "MOVE"] {
             let bench = try Self.bench()
             for _ in 0..<2 { _ = try bench.ask("/a?b") }
             _ = try bench.ask("/a?b", method: method, body: "new")

@@ -64,8 +64,8 @@ import Testing
 
         /// From now on it is node `own`, and the other one is node `id`.
         func meet(_ other: Node, id: UInt64 = 2, own: UInt64 = 1) throws {
-            let others = [CacheNodes.Other(id: id, address: other.door.address, client: try other.client())]
-            gateway.publish(configuration, cacheNodes: CacheNodes(own: own, others: others))
+            let members = [CacheNodes.Member(id: id, address: other.door.address, client: try other.client())]
+            gateway.publish(configuration, cacheNodes: CacheNodes(own: own, members: members))
             #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         }
 
@@ -162,6 +162,43 @@ import Testing
             #expect(part["Content-Encoding"] == nil)
         }
         #expect(one.statistics.nodeFetchesDone > 0 && two.statistics.cachedAnswers > 0)
+    }
+
+    /// RFC 5861 section 3.
+    @Test func aStalePageIsRevalidatedWhileNobodyWaits() throws {
+        let backend = try TestBackend { wire, backend in
+            while true {
+                let request = try wire.message()
+                backend.record(request)
+                let isFirst = request["If-None-Match"] == nil
+                guard isFirst || backend.waitForGo() else { return }
+                let control = "Cache-Control: max-age=\(isFirst ? 1 : 600), stale-while-revalidate=600\r\nETag: \"a\""
+                try wire.send("HTTP/1.1 200 OK\r\n\(control)\r\nContent-Length: 3\r\n\r\n\(isFirst ? "old" : "new")")
+            }
+        }
+        let node = try Node(Self.configuration(backend))
+        try node.meet(node, id: 1)
+        let client = try node.gateway.connect()
+        while backend.requests.count < 2 { try #require(try client.get().text == "old") }
+        backend.go()
+        while try client.get().text == "old" {}
+        #expect(try client.get()["Cache-Status"]?.hasPrefix("gwnode; hit") == true)
+        #expect(try !Self.isBrought(client.get()) && backend.requests.count == 2)
+        #expect(node.statistics.nodeFetchesDone == 0 && node.statistics.nodeFetchesFailed == 0)
+    }
+
+    @Test func afterAChangeNoOtherNodeBringsWhatWasBefore() throws {
+        let backend = try Self.counter("Cache-Control: max-age=600\r\nVary: X-A\r\n")
+        let configuration = Self.configuration(backend)
+        let (one, two) = try (Node(configuration), Node(configuration))
+        try one.meet(two)
+        let (client, other) = try (one.gateway.connect(), two.gateway.connect())
+        for path in Self.paths {
+            _ = try (client.get(path), other.get(path, fields: "X-A: 1\r\n"))
+            try client.send("DELETE \(path) HTTP/1.1\r\nHost: test\r\n\r\n")
+            let change = try #require(Int(client.message().text))
+            for fields in ["", "X-A: 1\r\n"] { #expect(try Int(client.get(path, fields: fields).text)! > change) }
+        }
     }
 
     @Test func whatWasFetchedBeforeAPurgeIsNoUse() throws {

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// What RFC 9111, RFC 5861 and RFC 9213 say of a shared cache, section by section: each case asks twice.
+/// What RFC 9111, RFC 5861 and RFC 9213 say of a shared cache, section by section: each case asks twice. `CacheCourseTests`
+/// has the sections that take more.
 @Suite struct CacheRuleTests {
     struct Case: Sendable, CustomTestStringConvertible {
         let section: String
@@ -32,6 +33,9 @@ import Testing
         Case(section: "9111 3", answer: "X-A: 1", isKept: false),
         Case(
             section: "9111 3.3", answer: "Cache-Control: max-age=60\r\nContent-Range: bytes 0-1/9", status: 206,
+            isKept: false),
+        Case(
+            section: "9111 3.4", answer: "Cache-Control: max-age=60", first: ["Range: bytes=0-0"], second: [],
             isKept: false),
         Case(section: "9111 3.5", answer: "Cache-Control: max-age=60", first: ["Authorization: a"], isKept: false),
         Case(
@@ -69,7 +73,26 @@ import Testing
         Case(section: "9111 4.2.3", answer: "Cache-Control: max-age=60\r\nAge: 30", isKept: true),
         Case(section: "9111 4.2.3", answer: "Cache-Control: max-age=60\r\nAge: 60", isKept: false),
         Case(section: "9111 4.2.3", answer: "Cache-Control: max-age=60\r\nDate: \(past)", isKept: false),
+        Case(section: "9111 4.2.2", answer: "Last-Modified: \(past)", isKept: false),
+        // Directives of requests are advisory, and clients could load the backend with them.
+        Case(
+            section: "9111 5.2.1.1", answer: "Cache-Control: max-age=60\r\nAge: 9",
+            second: ["Cache-Control: max-age=0"], isKept: true),
+        Case(
+            section: "9111 5.2.1.4", answer: "Cache-Control: max-age=60", second: ["Cache-Control: no-cache"],
+            isKept: true),
+        Case(section: "9111 5.4", answer: "Cache-Control: max-age=60", second: ["Pragma: no-cache"], isKept: true),
         // Directives of answers.
+        Case(section: "9111 5.1", answer: "Cache-Control: max-age=60\r\nAge: 99999999999999999999", isKept: false),
+        Case(section: "9111 5.2.2.1", answer: "Cache-Control: max-age=0", isKept: false),
+        Case(section: "9111 5.2.2.2", answer: "Cache-Control: max-age=60, must-revalidate", isKept: true),
+        Case(
+            section: "9111 5.2.2.3", answer: "Cache-Control: max-age=60, must-understand, no-store", status: 299,
+            isKept: false),
+        Case(section: "9111 5.2.2.6", answer: "Cache-Control: max-age=60, no-transform", isKept: true),
+        Case(section: "9111 5.2.2.10", answer: "Cache-Control: s-maxage=60", isKept: true),
+        Case(section: "9111 5.2.3", answer: "Cache-Control: max-age=60, community=\"UCI\"", isKept: true),
+        Case(section: "9111 5.4", answer: "Cache-Control: max-age=60\r\nPragma: no-cache", isKept: true),
         Case(section: "9111 5.2.2.4", answer: "Cache-Control: no-cache, max-age=60", isKept: false),
         Case(section: "9111 5.2.2.5", answer: "Cache-Control: max-age=60, No-Store", isKept: false),
         Case(section: "9111 5.2.2.7", answer: "Cache-Control: private, max-age=60", isKept: false),
@@ -86,8 +109,6 @@ import Testing
         Case(section: "9213 2.2", answer: "CDN-Cache-Control: max-age=60", first: ["Authorization: a"], isKept: false),
         Case(section: "9213 2.2", answer: "CDN-Cache-Control: max-age=60", first: ["Cookie: a=1"], isKept: false),
         Case(section: "9213 2.2", answer: "CDN-Cache-Control: s-maxage=60", first: ["Cookie: a=1"], isKept: true),
-        // A stale answer while the backend fails.
-        Case(section: "5861 4", answer: "Cache-Control: max-age=60, stale-if-error=60\r\nAge: 60", isKept: false),
     ]
 
     @Test(arguments: cases) func asTheTextSays(one: Case) throws {

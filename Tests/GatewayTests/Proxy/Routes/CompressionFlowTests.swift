@@ -51,6 +51,12 @@ import Testing
         #expect(response["Vary"] == nil && response["Content-Length"] == "\(Self.page.utf8.count)")
     }
 
+    @Test func compressedRequestsPassAsTheyAre() throws {
+        let bench = try Self.bench()
+        _ = try bench.ask("/", method: "POST", fields: [Self.all, "Content-Encoding: gzip"], body: "not even gzip")
+        #expect(bench.seen?.text == "not even gzip" && bench.seen?["Content-Encoding"] == "gzip")
+    }
+
     @Test func shortBodiesStayAsTheyAre() throws {
         let short = String(repeating: "a", count: 1023)
         let chunked = "Transfer-Encoding: chunked\r\n\r\n3ff\r\n\(short)\r\n0\r\n\r\n"

@@ -13,8 +13,8 @@ extension Worker where E: ~Copyable {
         _ request: UnsafeMutablePointer<Request>
     ) {
         switch request.pointee.exchange.request.method {
-        case .post, .put, .delete, .patch: return forgetChanged(rules, head.traits.status, request)
-        case .get, .head, .options, .connect, .trace, .other: break
+        case .post, .put, .delete, .patch, .other: return forgetChanged(rules, head.traits.status, request)
+        case .get, .head, .options, .connect, .trace: break
         }
         guard request.pointee.cacheUse == .miss || request.pointee.cacheUse == .stale,
             let filling = courses[Int(request.pointee.slot.index)].filling?.takeUnretainedValue()
@@ -51,7 +51,7 @@ extension Worker where E: ~Copyable {
         var output = HeadOutput(linesBuffer)
         rules.writeKey(of: facts, to: &output)
         if let count = output.count {
-            options.cache.forget(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))
+            options.cache.forget(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]), at: now)
         }
     }
 

@@ -1,7 +1,8 @@
 import Posix
 import Synchronization
 
-/// Answers that other nodes bring: of what many nodes want, one of them asks the backend.
+/// Answers that other nodes bring: of what many nodes want, one of them asks the backend. A node asks itself in the same
+/// way for an answer that no client is to wait for.
 ///
 /// Nobody depends on it. Whatever goes wrong, those who wait go on as if no other node had been asked.
 extension Worker where E: ~Copyable {
@@ -38,7 +39,7 @@ extension Worker where E: ~Copyable {
         let upstream = upstreams[slot]
         upstream.pointee.request = .none
         upstream.pointee.nodeFetch = .passRetained(
-            NodeFetch(filling, by: rules.terms, at: node.backend.counters, insteadOf: stale))
+            NodeFetch(filling, by: rules.terms, at: node, insteadOf: stale))
         nodeFetches += 1
         if upstream.pointee.isReused { sendQuestion(question, slot) } else { upstream.pointee.state = .nodeFetch }
         // To connect, too.
@@ -200,7 +201,10 @@ extension Worker where E: ~Copyable {
         case .absent: nodeFetch.counters.pointee.avoid(until: now + Self.absence)
         case .stale: solitude = .zero
         }
-        if answer != nil {
+        if nodeFetch.isOwn {
+            // It is in the cache already.
+            answer = nil
+        } else if answer != nil {
             counters.pointee.nodeFetchesDone.increase()
         } else {
             counters.pointee.nodeFetchesFailed.increase()
@@ -234,16 +238,16 @@ final class NodeFetch {
     let terms: KeepingTerms
     /// Of the other node. They are there as long as a request is under way.
     let counters: BackendCountersReference
+    /// This node has asked itself.
+    let isOwn: Bool
     /// What there is of the answer.
     let stale: StoredAnswer?
 
-    init(
-        _ filling: Filling, by terms: KeepingTerms, at counters: BackendCountersReference,
-        insteadOf stale: StoredAnswer?
-    ) {
+    init(_ filling: Filling, by terms: KeepingTerms, at node: CacheOwners.Node, insteadOf stale: StoredAnswer?) {
         self.filling = filling
         self.terms = terms
-        self.counters = counters
+        counters = node.backend.counters
+        isOwn = node.isOwn
         self.stale = stale
         counters.pointee.activeRequests.add(1, ordering: .relaxed)
     }

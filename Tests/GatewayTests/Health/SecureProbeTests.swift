@@ -17,7 +17,7 @@ import Testing
         var verdicts: [SocketAddress: HealthVerdict] = [:]
         let deadline = Instant.now() + .seconds(20)
         while verdicts.count < targets.count, Instant.now() < deadline {
-            sched_yield()
+            usleep(500)
             for observation in results.drain() { verdicts[observation.backend.address] = observation.verdict }
         }
         return verdicts

@@ -23,7 +23,7 @@ import Testing
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
             if let observation = results.drain().first { return observation.verdict }
-            sched_yield()
+            usleep(500)
         }
         return nil
     }

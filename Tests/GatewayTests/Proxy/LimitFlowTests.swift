@@ -102,7 +102,7 @@ import Testing
                 while true {
                     _ = try wire.message()
                     meter.enter()
-                    sched_yield()
+                    usleep(500)
                     meter.leave()
                     try wire.send(Self.ok)
                 }

@@ -127,7 +127,7 @@ import Testing
         let meter = Meter()
         let backend = try TestBackend(at: port.address) { _ in
             meter.enter()
-            sched_yield()
+            usleep(500)
             meter.leave()
             return "HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nback"
         }

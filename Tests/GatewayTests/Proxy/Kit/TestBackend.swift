@@ -100,7 +100,7 @@ final class TestBackend: Sendable {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
             if state.withLock({ $0.mayGo }) { return true }
-            sched_yield()
+            usleep(500)
         }
         return false
     }

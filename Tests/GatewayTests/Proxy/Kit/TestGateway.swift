@@ -119,7 +119,7 @@ final class TestGateway {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
             if condition() { return true }
-            sched_yield()
+            usleep(500)
         }
         return false
     }

@@ -140,7 +140,7 @@ import Testing
                 for case .send(.questions(let questions), _) in agent.turn(at: .now()) {
                     if let question = questions.first(where: { $0.waiting > 0 }) { return question }
                 }
-                sched_yield()
+                usleep(500)
             }
             throw SystemError("wait", "nobody asks", code: ETIMEDOUT)
         }

@@ -145,7 +145,7 @@ import VirtualIP
         let deadline = Instant.now() + .seconds(20)
         while !condition() {
             if Instant.now() > deadline { return false }
-            sched_yield()
+            usleep(500)
         }
         return true
     }

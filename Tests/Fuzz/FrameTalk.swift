@@ -2,14 +2,19 @@ import Posix
 
 /// One end of a connection of HTTP/2 that hears the input of a fuzz target. What it says is read by another decoder.
 struct FrameTalk: ~Copyable {
-    let store: UnsafeMutablePointer<StreamStore>
+    /// For all inputs, as for all connections of a worker. Fresh memory would take most of the time.
+    nonisolated(unsafe) private static let common = {
+        let store = UnsafeMutablePointer<StreamStore>.allocate(capacity: 1)
+        store.initialize(to: StreamStore(capacity: 1, memory: MemoryLimits()))
+        return store
+    }()
+
+    let store = common
     let carrier: UnsafeMutablePointer<Carrier>
     private var decoder = FieldDecoder()
     private var block: [UInt8] = []
 
     init(isServing: Bool) {
-        store = .allocate(capacity: 1)
-        store.initialize(to: StreamStore(capacity: 1, memory: MemoryLimits()))
         carrier = .allocate(capacity: 1)
         carrier.initialize(to: Carrier(Slot(0), isServing: isServing, headBytes: 4096, store: store))
         if isServing {
@@ -76,11 +81,8 @@ struct FrameTalk: ~Copyable {
     }
 
     private mutating func checkHead() {
-        let texts = UnsafeMutableRawPointer.allocate(byteCount: FieldDecoder.scratchCapacity, alignment: 1)
-        defer {
-            texts.deallocate()
-            block = []
-        }
+        let texts = store.pointee.texts
+        defer { block = [] }
         var position = 0
         decoder.begin()
         block.withUnsafeBytes { block in
@@ -95,10 +97,11 @@ struct FrameTalk: ~Copyable {
 
     consuming func end() {
         while let channel = carrier.pointee.firstStream { store.pointee.remove(channel) }
+        store.pointee.unlink(carrier)
         store.pointee.forget(&carrier.pointee)
         decoder.deallocate()
         carrier.deallocate()
-        store.deinitialize(count: 1)
-        store.deallocate()
+        while store.pointee.popNews() != nil {}
+        check(store.pointee.popReady() == nil && store.pointee.popDirty() == nil, "something outlives its connection")
     }
 }

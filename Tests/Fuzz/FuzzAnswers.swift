@@ -7,10 +7,9 @@ func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     var talk = FrameTalk(isServing: false)
     let (store, carrier) = (talk.store, talk.carrier)
     for request in requests { submit(request, carrier) }
-    let fields = FieldTable()
     talk.receive(UnsafeRawBufferPointer(start: data, count: size)) { channel in
         if channel.pointee.answer.isBegun, !channel.pointee.text.isEmpty {
-            checkAnswer(channel, fields)
+            checkAnswer(channel)
             store.pointee.pool.giveBack(&channel.pointee.text)
         }
         StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
@@ -48,7 +47,7 @@ private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<Carrie
     store.pointee.wait(channel)
 }
 
-private func checkAnswer(_ channel: UnsafeMutablePointer<StreamChannel>, _ fields: borrowing FieldTable) {
+private func checkAnswer(_ channel: UnsafeMutablePointer<StreamChannel>) {
     var rest = channel.pointee.text.bytes
     while !rest.isEmpty {
         var progress = ParseProgress()

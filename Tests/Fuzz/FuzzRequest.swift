@@ -4,18 +4,16 @@ import Posix
 func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
     Input.withCopy(input) { whole in
-        let fields = FieldTable()
         var progress = ParseProgress()
         let outcome = RequestParser.parse(whole, fields: fields, progress: &progress)
         Input.withCopy(input) { pieces in
-            let other = FieldTable()
-            let again = Input.inPieces(pieces) { RequestParser.parse($0, fields: other, progress: &$1) }
+            let again = Input.inPieces(pieces) { RequestParser.parse($0, fields: otherFields, progress: &$1) }
             check("\(again)" == "\(outcome)", "in pieces \(again), whole \(outcome)")
         }
         guard case .complete(let head) = outcome else { return }
         checkBody(UnsafeMutableRawBufferPointer(rebasing: whole[head.byteCount...]), head.traits.framing)
         for trusted in [ForwardedField?.none, .xForwardedFor, .forwarded] {
-            checkForwarded(head, UnsafeRawBufferPointer(whole), fields, trusted)
+            checkForwarded(head, UnsafeRawBufferPointer(whole), trusted)
         }
     }
     return 0
@@ -28,9 +26,7 @@ private func checkNormal(_ path: UnsafeRawBufferPointer) {
     }
 }
 
-private func checkForwarded(
-    _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trusted: ForwardedField?
-) {
+private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointer, _ trusted: ForwardedField?) {
     let peer = IPAddress(v4: 0x0a00_0001)
     let proxies = [IPNetwork(IPAddress(v4: 0x0a00_0000), prefixLength: 8)!]
     let client = proxies.withUnsafeBufferPointer { proxies in
@@ -41,14 +37,11 @@ private func checkForwarded(
     let context = ForwardingContext(
         client: client, peer: peer, scheme: .http, backend: SocketAddress(ip: IPAddress(v4: 1), port: 80),
         trustedField: trusted)
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 3 * HeadLimits.maximumBytes, alignment: 1)
-    defer { buffer.deallocate() }
-    let written = RequestHeadWriter.write(head, of: source, fields: fields, context: context, into: buffer)
+    let written = RequestHeadWriter.write(head, of: source, fields: fields, context: context, into: headBuffer)
     guard let written else { fatalError("no head grows threefold") }
-    let forwarded = UnsafeMutableRawBufferPointer(rebasing: buffer[..<written])
-    let others = FieldTable()
+    let forwarded = UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<written])
     var progress = ParseProgress()
-    switch RequestParser.parse(forwarded, fields: others, progress: &progress) {
+    switch RequestParser.parse(forwarded, fields: otherFields, progress: &progress) {
     case .complete(let again):
         check(again.byteCount == written, "a part of the forwarded head is left")
         check(again.traits.framing == head.traits.framing, "another framing")
@@ -57,7 +50,8 @@ private func checkForwarded(
         check(again.hasQuery == head.hasQuery, "another query")
         check(forwarded[again.path.range].elementsEqual(source[head.path.range]), "another path")
         let normal = head.normalPath(of: source, fields)
-        check(again.normalPath(of: UnsafeRawBufferPointer(forwarded), others).elementsEqual(normal), "another route")
+        check(
+            again.normalPath(of: UnsafeRawBufferPointer(forwarded), otherFields).elementsEqual(normal), "another route")
         checkNormal(normal)
         if !head.authority.isEmpty {
             check(forwarded[again.authority.range].elementsEqual(source[head.authority.range]), "another host")

@@ -6,11 +6,10 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: true)
     let store = talk.store
-    let fields = FieldTable()
     func take(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.gone) { return store.pointee.remove(channel) }
         if !channel.pointee.text.isEmpty {
-            checkRequest(channel, fields)
+            checkRequest(channel)
             store.pointee.pool.giveBack(&channel.pointee.text)
         }
         StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
@@ -27,7 +26,7 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     return 0
 }
 
-private func checkRequest(_ channel: UnsafeMutablePointer<StreamChannel>, _ fields: borrowing FieldTable) {
+private func checkRequest(_ channel: UnsafeMutablePointer<StreamChannel>) {
     let source = channel.pointee.text.bytes
     let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: source.count, alignment: 1)
     defer { copy.deallocate() }

@@ -90,3 +90,9 @@ private struct DecodedBody {
         }
     }
 }
+
+// For all inputs, as a worker has them for all messages: fresh megabytes would take most of the time.
+nonisolated(unsafe) let fields = FieldTable()
+nonisolated(unsafe) let otherFields = FieldTable()
+nonisolated(unsafe) let headBuffer = UnsafeMutableRawBufferPointer.allocate(
+    byteCount: 3 * HeadLimits.maximumBytes, alignment: 1)

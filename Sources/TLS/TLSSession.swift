@@ -39,9 +39,11 @@ package final class TLSSession {
     }
 
     /// To a server at `address`, which is numeric and without a port.
-    package init(dialling address: String, as client: TLSClient) throws(TLSFailure) {
+    package init(dialling address: String, as client: TLSClient, offering offer: ApplicationProtocol.Offer = .none)
+        throws(TLSFailure)
+    {
         wire = try TLSWire(capacity: Self.wireBytes)
-        guard let link = TLSLink(dialling: address, as: client, on: wire) else {
+        guard let link = TLSLink(dialling: address, as: client, on: wire, offering: offer) else {
             throw .noted("cannot start TLS on a connection")
         }
         self.link = link
@@ -88,6 +90,9 @@ package final class TLSSession {
     package static func wireBytes(of plainBytes: Int) -> Int {
         plainBytes + (plainBytes / recordBytes + 1) * recordOverhead
     }
+
+    /// What the server has chosen of the offer.
+    package var applicationProtocol: ApplicationProtocol? { link.applicationProtocol }
 
     /// The URIs in the certificate of the other end, once that is known.
     package var peerURIs: [String] { link.peerURIs }

@@ -40,7 +40,7 @@ package enum AdminExchange {
         _ call: AdminCall, at endpoint: AdminPlace, as identity: AdminIdentity? = nil
     ) throws(AdminExchangeError) -> AdminAnswer {
         let place = try Place(endpoint)
-        var connection: HTTPCallConnection
+        let connection: HTTPCallConnection
         do throws(HTTPCallFailure) { connection = try connect(to: place, for: call, as: identity) } catch {
             throw .notSent(reason(error))
         }
@@ -87,17 +87,20 @@ package enum AdminExchange {
         let deadline = now + call.timeout
         switch place {
         case .tcp(let address):
-            var connection = try HTTPCallConnection(
-                to: address, until: min(deadline, now + connectTimeout), deadline: deadline, limit: call.timeout)
-            if let identity { try secure(&connection, identity) }
+            let connection = try HTTPCallConnection(
+                CallSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
+                limit: call.timeout)
+            if let identity { try secure(connection, identity) }
             return connection
-        case .unix(let path): return try HTTPCallConnection(toUnix: path, deadline: deadline, limit: call.timeout)
+        case .unix(let path):
+            return try HTTPCallConnection(
+                CallSocket(toUnix: path), until: deadline, deadline: deadline, limit: call.timeout)
         }
     }
 
     /// Finds out that a node of the cluster is at the other end.
     private static func secure(
-        _ connection: inout HTTPCallConnection, _ identity: AdminIdentity
+        _ connection: HTTPCallConnection, _ identity: AdminIdentity
     ) throws(HTTPCallFailure) {
         let session: TLSSession
         do throws(TLSFailure) { session = try TLSSession(identity.context, .client) } catch { throw .unusable(error) }

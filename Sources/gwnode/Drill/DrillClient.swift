@@ -12,10 +12,9 @@ final class DrillClient: Sendable {
     private static let limit = Nanoseconds.seconds(1)
 
     private struct Pending {
-        var socket: Int32
+        var socket: CallSocket
         var opened: Instant
         var isSent = false
-        var response: [UInt8] = []
     }
 
     private struct Findings {
@@ -49,8 +48,7 @@ final class DrillClient: Sendable {
     var oldestOpen: Instant? { findings.withLock { $0.oldestOpen } }
 
     private func ask(_ address: SocketAddress) {
-        let request = Array(
-            "GET / HTTP/1.1\r\nHost: \(address)\r\nUser-Agent: gwnode-drill\r\nConnection: close\r\n\r\n".utf8)
+        let request = HTTPCall.message(.get, "/", host: "\(address)", agent: "gwnode-drill")
         var pending: [Pending] = []
         var due = Instant.now()
         while !isStopping.load(ordering: .acquiring) {
@@ -62,19 +60,18 @@ final class DrillClient: Sendable {
             Self.wait(for: pending, until: due)
             advance(&pending, request)
         }
-        for request in pending { close(request.socket) }
     }
 
     private func open(_ address: SocketAddress, _ now: Instant, _ pending: inout [Pending]) {
-        do throws(SystemError) {
-            pending.append(Pending(socket: try Socket.startConnecting(to: address).take(), opened: now))
+        do throws(HTTPCallFailure) {
+            pending.append(Pending(socket: try CallSocket(to: address), opened: now))
         } catch {
             note(now, isAnswered: false)
         }
     }
 
     private static func wait(for pending: [Pending], until due: Instant) {
-        var polls = pending.map { pollfd(fd: $0.socket, events: Int16($0.isSent ? POLLIN : POLLOUT), revents: 0) }
+        var polls = pending.map(\.socket.awaited)
         let left = (due - Instant.now()).count
         _ = poll(&polls, nfds_t(polls.count), Int32((left + 999_999) / 1_000_000))
     }
@@ -83,9 +80,8 @@ final class DrillClient: Sendable {
         var kept: [Pending] = []
         for var one in pending {
             switch Self.advance(&one, request) {
-            case true?: end(one, isAnswered: true)
-            case false?: end(one, isAnswered: false)
-            case nil where Instant.now() - one.opened > Self.limit: end(one, isAnswered: false)
+            case let isAnswered?: note(one.opened, isAnswered: isAnswered)
+            case nil where Instant.now() - one.opened > Self.limit: note(one.opened, isAnswered: false)
             case nil: kept.append(one)
             }
         }
@@ -95,29 +91,21 @@ final class DrillClient: Sendable {
 
     /// Whether it was answered; nil when that is not decided yet.
     private static func advance(_ one: inout Pending, _ request: [UInt8]) -> Bool? {
-        var state = pollfd(fd: one.socket, events: Int16(one.isSent ? POLLIN : POLLOUT), revents: 0)
-        guard poll(&state, 1, 0) > 0 else { return nil }
-        if !one.isSent {
-            one.isSent = true
-            guard Socket.pendingError(one.socket) == 0 else { return false }
-            return send(one.socket, request, request.count, Int32(MSG_NOSIGNAL)) == request.count ? nil : false
-        }
-        var buffer = [UInt8](repeating: 0, count: 1024)
-        let count = recv(one.socket, &buffer, buffer.count, 0)
-        if count < 0 && errno == EAGAIN { return nil }
-        guard count > 0 else { return false }
-        one.response += buffer[..<count]
-        switch StatusLine.final(in: &one.response) {
-        case .incomplete: return nil
+        var awaited = one.socket.awaited
+        guard poll(&awaited, 1, 0) > 0 else { return nil }
+        do throws(HTTPCallFailure) {
+            if !one.isSent, try one.socket.open() {
+                one.isSent = true
+                try one.socket.send(request)
+            }
+            _ = try one.socket.receive()
+        } catch { return false }
+        switch StatusLine.final(in: &one.socket.input) {
+        case .incomplete: return one.socket.hasEnded ? false : nil
         case .invalid: return false
         // Whatever a gateway says to it but that it can not serve.
         case .status(let code): return code < 500
         }
-    }
-
-    private func end(_ one: Pending, isAnswered: Bool) {
-        close(one.socket)
-        note(one.opened, isAnswered: isAnswered)
     }
 
     private func note(_ opened: Instant, isAnswered: Bool) {

@@ -22,10 +22,11 @@ package struct HTTPCall: Sendable {
 
     /// A whole request on a connection of its own.
     package static func message(
-        _ method: HTTPMethod, _ target: String, host: String, fields: [Field] = [], body: [UInt8] = []
+        _ method: HTTPMethod, _ target: String, host: String, agent: String = "gwnode", fields: [Field] = [],
+        body: [UInt8] = []
     ) -> [UInt8] {
         var head = "\(method.word) \(target) HTTP/1.1\r\nHost: \(host)\r\n"
-        head += "User-Agent: gwnode\r\nConnection: close\r\n"
+        head += "User-Agent: \(agent)\r\nConnection: close\r\n"
         for field in fields { head += "\(field.name): \(field.value)\r\n" }
         if method == .post || method == .put { head += "Content-Length: \(body.count)\r\n" }
         return Array((head + "\r\n").utf8) + body

@@ -2,7 +2,7 @@ extension HTTPCallConnection {
     private static let interimResponses = 8
 
     /// Waits for the whole answer to one request.
-    package mutating func receiveAnswer(
+    package func receiveAnswer(
         to method: HTTPMethod, bodyLimit: Int
     ) throws(HTTPCallFailure) -> HTTPAnswer {
         let fields = FieldTable()
@@ -34,7 +34,7 @@ extension HTTPCallConnection {
         }
     }
 
-    private mutating func receiveBody(
+    private func receiveBody(
         _ framing: BodyFraming, _ early: [UInt8], limit: Int
     ) throws(HTTPCallFailure) -> [UInt8] {
         if case .length(let length) = framing, length > UInt64(limit) { throw .tooLong(limit: limit) }
@@ -54,7 +54,7 @@ extension HTTPCallConnection {
             if progress.isComplete { return body }
             input.removeFirst(progress.consumed)
             if try receive(&input) { continue }
-            guard decoder.isUntilClose, hasEndedWell else { throw .closedEarly }
+            guard decoder.isUntilClose, socket.end == .orderly else { throw .closedEarly }
             return body
         }
     }

@@ -62,7 +62,8 @@ package struct HTTPClient: Sendable {
         _ call: HTTPCall, at ip: IPAddress, until moment: Instant, _ deadline: Instant
     ) throws(HTTPCallFailure) -> HTTPAnswer {
         let address = SocketAddress(ip: ip, port: call.address.place.port)
-        var connection = try HTTPCallConnection(to: address, until: moment, deadline: deadline, limit: limits.time)
+        let connection = try HTTPCallConnection(
+            CallSocket(to: address), until: moment, deadline: deadline, limit: limits.time)
         if call.address.isSecure { try connection.secure(try session(with: call.address.place.host, at: ip)) }
         try connection.send(call.message)
         return try connection.receiveAnswer(to: call.method, bodyLimit: limits.bodyBytes)

@@ -21,16 +21,19 @@ package struct CachePolicy: Hashable, Sendable {
     package var key: Key
     /// Whether requests with cookies get what is kept for all.
     package var ignoreCookies: Bool
+    /// Whether the node that owns a URL fetches it for the others.
+    package var askOtherNodes: Bool
 
     package init(
         objectBytes: Int = CachePolicy.standardObjectBytes, lifetime: Nanoseconds = .zero,
         key: Key = Key(),
-        ignoreCookies: Bool = false
+        ignoreCookies: Bool = false, askOtherNodes: Bool = true
     ) {
         self.objectBytes = objectBytes
         self.lifetime = lifetime
         self.key = key
         self.ignoreCookies = ignoreCookies
+        self.askOtherNodes = askOtherNodes
     }
 
     package static let standardObjectBytes = 1 << 20

@@ -3,10 +3,11 @@ import Posix
 extension Schema where Value == CachePolicy? {
     /// The `cache` object of a route.
     static let cache = object(
-        objectBytes, lifetime, key, ignoreCookies,
-        make: { objectBytes, lifetime, key, ignoreCookies in
+        objectBytes, lifetime, key, ignoreCookies, askOtherNodes,
+        make: { objectBytes, lifetime, key, ignoreCookies, askOtherNodes in
             CachePolicy(
-                objectBytes: objectBytes, lifetime: lifetime, key: key, ignoreCookies: ignoreCookies)
+                objectBytes: objectBytes, lifetime: lifetime, key: key, ignoreCookies: ignoreCookies,
+                askOtherNodes: askOtherNodes)
         }
     ).orShort(.boolean) { $0 ? CachePolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
@@ -36,6 +37,13 @@ extension Schema where Value == CachePolicy? {
             "ignoreCookies", .boolean, default: false,
             "Use the cache for requests with cookies, even if the response is not marked as public."
         ).example("true")
+    }
+
+    private static var askOtherNodes: Field<Bool> {
+        .optional(
+            "askOtherNodes", .boolean, default: true,
+            "Get an expired response from the node that fetches it for all. With false, each node asks the backend."
+        ).example("false")
     }
 }
 

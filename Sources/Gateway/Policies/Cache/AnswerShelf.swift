@@ -97,7 +97,11 @@ struct AnswerShelf: @unchecked Sendable {
         for question: CacheQuestion, of resource: StoredResource, _ stale: StoredAnswer?, at now: Instant
     ) -> Int? {
         guard resource.wasKept, resource.fetchedHereUntil <= now, !question.isPersonal else { return nil }
-        if let owner = question.owners.owner(of: question.key, listener: question.listener, at: now) { return owner }
+        if question.asksOtherNodes,
+            let owner = question.owners.owner(of: question.key, listener: question.listener, at: now)
+        {
+            return owner
+        }
         // This node asks itself, so that the client does not have to wait.
         guard stale?.servesWhileRevalidated(at: now) == true else { return nil }
         return question.owners.own(listener: question.listener, at: now)

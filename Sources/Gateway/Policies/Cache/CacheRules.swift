@@ -19,6 +19,7 @@ struct CacheRules {
     private let told: FieldNames
     private let hasQuery: Bool
     private let ignoresCookies: Bool
+    let asksOtherNodes: Bool
 
     /// - Parameter targets: of the route's upstreams.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: PlanMemory) {
@@ -41,6 +42,7 @@ struct CacheRules {
         told = FieldNames(Self.toldOfAll + lines.map(\.name), in: memory)
         hasQuery = policy.key.query
         ignoresCookies = policy.ignoreCookies
+        asksOtherNodes = policy.askOtherNodes
     }
 
     private static let toldOfAll = ["X-Real-IP", "X-Forwarded-For", "Forwarded", "X-Client-Certificate-Subject"]

@@ -134,6 +134,7 @@ package struct CacheQuestion {
     /// Who else could bring the answer, and the listener that has got the request.
     var owners = CacheOwners.none
     var listener: UInt64 = 0
+    var asksOtherNodes = true
     /// Who waits if another request brings the answer; nil: nobody.
     package var waiter: PausedRequest?
 

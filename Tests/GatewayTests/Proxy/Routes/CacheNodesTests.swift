@@ -201,6 +201,15 @@ import Testing
         }
     }
 
+    @Test func aRouteCanKeepToItsNode() throws {
+        let backend = try Self.counter()
+        let configuration = Self.configuration(backend) { $0.cache = CachePolicy(askOtherNodes: false) }
+        let (one, two) = try Self.afterPurge(configuration, backend)
+        let client = try one.gateway.connect()
+        for path in Self.paths { #expect(try !Self.isBrought(client.get(path))) }
+        #expect(two.statistics.cachedAnswers == 0)
+    }
+
     @Test func whatWasFetchedBeforeAPurgeIsNoUse() throws {
         let backend = try Self.counter()
         let (one, two) = try Self.afterPurge(Self.configuration(backend), backend, isCarriedOutByBoth: false)

@@ -40,6 +40,7 @@ extension Worker where E: ~Copyable {
         } else if isPatient, let table = request.pointee.table {
             question.owners = table.pointee.owners
             question.listener = client.pointee.listenerName
+            question.asksOtherNodes = rules.asksOtherNodes
         }
         var reply = options.cache.ask(question, head, bytes, fields, at: now)
         if case .ask(let filling, let stale, let node) = reply,

@@ -62,7 +62,7 @@ package struct AnswerLifetime: Equatable {
         let byDate = isTargeted ? nil : expires.map { $0 == .min ? 0 : max($0 - date, 0) }
         let implied = isFinal(head.traits.status) ? standard : 0
         var lifetime = AnswerLifetime(initialAge: max(age, now - date, 0), isShared: isShared)
-        lifetime.fresh = stated ?? byDate ?? implied
+        lifetime.fresh = min(stated ?? byDate ?? implied, CacheDirectives.longest)
         if !directives.forbidsStale {
             lifetime.whileRevalidating = directives.staleWhileRevalidate ?? 0
             lifetime.ifError = directives.staleIfError ?? 0

@@ -12,7 +12,7 @@ struct CacheDirectives {
     private(set) var staleWhileRevalidate: Int64?
     private(set) var staleIfError: Int64?
 
-    private static let longest = Int64(1) << 31
+    static let longest = Int64(1) << 31
 
     /// Takes one of the fields. Of a directive that is there twice the first one counts.
     mutating func take(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {

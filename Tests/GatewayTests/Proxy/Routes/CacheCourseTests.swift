@@ -78,6 +78,10 @@ import Testing
                 Step(method: "OPTIONS", backend: done, text: "ok"), Step(),
                 Step(method: "DELETE", backend: done, text: "ok"), Step(backend: new, text: "new"),
             ], isStale: false),
+        Course(
+            section: "9111 4.4, 5.3", fields: "Expires: Fri, 31 Dec 9999 23:59:59 GMT",
+            steps: [Step(), Step(method: "DELETE", backend: done, text: "ok"), Step(backend: new, text: "new")],
+            isStale: false),
         Course(section: "9111 5.2.2.2", fields: "\(brief), must-revalidate, stale-if-error=600", steps: [failure]),
         Course(
             section: "9111 5.2.2.8",

@@ -160,19 +160,20 @@ extension ClusterTests {
             }
         }
 
-        /// Each node asks itself for the pages that it owns.
+        /// A node asks itself for the pages that it owns. Of so many, some are its own.
         @Test func nobodyWaitsForARevalidation() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
             let cluster = try cluster(backend)
+            let node = cluster.nodes[0]
             var isServed = false
-            // On a busy machine, a node may give no sign in time: then the next page counts.
+            // On a busy machine, a node may give no sign in time: then the next pages count.
             for attempt in 0..<20 where !isServed {
-                let path = "/page/lenient/\(attempt)"
-                try expire([path], at: cluster.nodes)
+                let paths = (0..<24).map { "/page/lenient/\(attempt)/\($0)" }
+                try expire(paths, at: [node])
                 backend.hold(true)
-                isServed = cluster.nodes.allSatisfy {
-                    var client = try? BlockingClient($0.proxy, timeoutMilliseconds: 2000)
+                isServed = paths.allSatisfy { path in
+                    var client = try? BlockingClient(node.proxy, timeoutMilliseconds: 2000)
                     return (try? client?.request("GET", path, fields: ["Host": "shop.test"]))?.status == 200
                 }
                 backend.hold(false)

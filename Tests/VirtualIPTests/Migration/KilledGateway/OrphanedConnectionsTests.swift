@@ -6,7 +6,7 @@ import VirtualIP
 
 private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milliseconds) }
 
-@Suite struct BequestNoteTests {
+@Suite struct OrphanNoteTests {
     private let key = NoticeKey(first: 1, second: 2)
     private let notes: [OrphanNote] = [
         OrphanNote(node: NodeID(1), term: Term(4), .ask(holder: NodeID(2), term: Term(5), offset: 2400, count: 64)),
@@ -40,7 +40,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     }
 }
 
-@Suite struct BequestReceiptTests {
+@Suite struct OrphanReceiptTests {
     private let description = (0..<200_001).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
 
     private func parts(of question: OrphanReceipt.Question) -> [(offset: UInt32, bytes: [UInt8])] {

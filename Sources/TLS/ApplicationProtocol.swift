@@ -11,6 +11,8 @@ package enum ApplicationProtocol: Hashable, Sendable {
         case http2
         /// HTTP/2 before HTTP/1.1.
         case both
+        /// As an ACME server asks (RFC 8737).
+        case challenge
 
         /// Each name with its length in front.
         fileprivate var list: StaticString {
@@ -18,6 +20,7 @@ package enum ApplicationProtocol: Hashable, Sendable {
             case .none: ""
             case .http2: "\u{02}h2"
             case .both: "\u{02}h2\u{08}http/1.1"
+            case .challenge: "\u{0a}acme-tls/1"
             }
         }
     }

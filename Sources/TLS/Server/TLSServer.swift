@@ -102,6 +102,13 @@ package final class TLSServer: @unchecked Sendable {
         !refusesUnknown || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
     }
 
+    /// Whether the handshake was an authority's, which asks for no certificate. The protocol that was agreed on does
+    /// not tell: a client that is asked to greet again can offer another one.
+    package func showedChallenge(to link: TLSLink) -> Bool {
+        guard let challenge else { return false }
+        return SSL_get_SSL_CTX(link.ssl) == challenge
+    }
+
     private static func context(_ settings: TLSServerSettings) throws(TLSFailure) -> OpaquePointer {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
         gw_prepare_server(context)

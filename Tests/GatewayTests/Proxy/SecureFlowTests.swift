@@ -71,6 +71,32 @@ import Testing
     }
 
     @Test(arguments: EngineBench.engines)
+    func whoAsksForTheChallengeGetsNothingElse(engine: EngineChoice) throws {
+        let secrets = try TestSecrets()
+        let backend = try TestBackend(named: "one")
+        guard let gateway = try gateway(secrets, engine, backend: backend) else { return }
+        let settings = TLSServerSettings(
+            certificates: [secrets.pair("server")],
+            clientCertificates: .init(authority: secrets.authorityFile, mode: .required))
+        let server = try TLSServer(
+            settings, [ServerCertificate(secrets.pair("server"))], clients: ClientAuthorities(secrets.authorityFile),
+            name: "web", tickets: secrets.tickets, challenge: ChallengeCertificate(name: "test", authorization: "a.b"))
+        var terms = ListenerTermsPlan()
+        terms.set(ListenerTerms(server: server), port: 0)
+        gateway.pool.setTerms(terms)
+        let client = try TLSClient(TLSClientSettings(serverName: "test", isVerified: false))
+        func challenged() throws -> Wire {
+            let connection = try Wire(to: gateway.address)
+            try connection.secure(SecureEnd(client, offering: .challenge))
+            return connection
+        }
+        #expect(gateway.wait { (try? challenged()) != nil })
+        let connection = try challenged()
+        #expect(throws: (any Error).self) { try connection.get() }
+        #expect(backend.requests.isEmpty)
+    }
+
+    @Test(arguments: EngineBench.engines)
     func clientsShowCertificates(engine: EngineChoice) throws {
         let secrets = try TestSecrets()
         try secrets.issue("client", for: [])

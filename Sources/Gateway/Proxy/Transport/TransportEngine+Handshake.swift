@@ -50,6 +50,12 @@ extension TransportEngine where Base: ~Copyable {
         case .waits, .done:
             guard isSent else { return refuse(.aborted, slot, channel) }
             guard case .done = progress else { return .waits }
+            if case .serves(let server) = channel.pointee.role, server.takeUnretainedValue().showedChallenge(to: link) {
+                // Anyone gets this far, so nothing may follow (RFC 8737, section 3).
+                channel.pointee.state = .broken
+                channel.pointee.wantsReceive = false
+                return .failed
+            }
             channel.pointee.state = .open
             handshakes.count(isResumed: link.isResumed)
             keepSubject(channel, link)

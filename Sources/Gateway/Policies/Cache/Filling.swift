@@ -73,6 +73,11 @@ package final class Filling: @unchecked Sendable {
             head.byteCount <= Self.longestHead, head.fieldCount + StoredAnswer.addedFields <= HeadLimits.maximumFields
         else { return false }
         let names = StoredHead.selectingNames(terms.headers, head, source, fields)
+        // The backend may or may not have read `X_Tenant` as `X-Tenant`, so nobody knows whom the answer is for.
+        let isAmbiguous = request.withUnsafeBytes { head in
+            names.contains { SelectingField.isImitated($0, inHead: head) }
+        }
+        if isAmbiguous { return false }
         draft = AnswerDraft(
             head: StoredHead.copy(head, source, fields), status: head.traits.status,
             body: BodyDraft(expecting: keepsLength ? length : 0), lifetime: lifetime,

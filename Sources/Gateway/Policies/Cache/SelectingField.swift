@@ -34,6 +34,16 @@ package struct SelectingField: Hashable, Sendable {
         }
     }
 
+    /// Whether a request has a field that some backends read as this one, and others do not.
+    static func isImitated(_ name: [UInt8], inHead head: UnsafeRawBufferPointer) -> Bool {
+        HeadLines(head).contains { (line: ByteSlice) -> Bool in
+            guard Int(line.count) > name.count, head[line.start + name.count] == UInt8.colon else { return false }
+            let written = head[line.start..<line.start + name.count]
+            if written.elementsEqual(name, by: { $0.lowercased == $1 }) { return false }
+            return written.elementsEqual(name, by: { $0.inVariableName == $1.inVariableName })
+        }
+    }
+
     /// Of memory. Clients choose how long it is.
     var byteCount: Int {
         guard case .text(let text) = content else { return name.count + 64 }

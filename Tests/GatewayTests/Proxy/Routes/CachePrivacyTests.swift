@@ -125,6 +125,19 @@ import Testing
         #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
     }
 
+    /// Some backends read it as the field that they name in Vary, others do not.
+    @Test(arguments: [true, false]) func aFieldInAnotherSpellingChoosesNoPageForOthers(isRead: Bool) throws {
+        let backend = try TestBackend(answering: { request in
+            let page = request["X-Tenant"] ?? (isRead ? request["X_Tenant"] : nil) ?? "-"
+            return "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nVary: X-Tenant\r\nContent-Length: 1\r\n\r\n\(page)"
+        })
+        let gateway = try CacheFlowTests.gateway(backend)
+        let client = try gateway.connect()
+        #expect(try client.get(fields: "X_Tenant: 1\r\n").text == (isRead ? "1" : "-"))
+        #expect(try client.get().text == "-")
+        #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
+    }
+
     @Test(arguments: ["X-Real-IP", "X-Client"], [false, true])
     func pagesChosenByWhatTheGatewaySaysAreNotKept(name: String, isInKey: Bool) throws {
         let behavior = RouteBehavior(

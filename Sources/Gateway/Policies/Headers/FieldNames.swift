@@ -24,6 +24,22 @@ struct FieldNames {
         for index in 0..<count where contains(fields[index].name, of: source) { fields.drop(index) }
     }
 
+    /// The same of a trailer section, whose other lines move to its front.
+    /// - Returns: where these are.
+    func drop(fromTrailer lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
+        let source = UnsafeRawBufferPointer(bytes)
+        var (start, kept) = (lines.lowerBound, lines.lowerBound)
+        while let lineFeed = source[start..<lines.upperBound].firstIndex(of: UInt8.lineFeed) {
+            let line = UnsafeRawBufferPointer(rebasing: source[start..<lineFeed + 1])
+            if !contains(ByteSlice(offset: 0, count: line.firstIndex(of: UInt8.colon) ?? 0), of: line) {
+                UnsafeMutableRawBufferPointer(rebasing: bytes[kept...]).copyMemory(from: line)
+                kept += line.count
+            }
+            start = lineFeed + 1
+        }
+        return lines.lowerBound..<kept
+    }
+
     private static func areOne(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
         guard left.count == right.count else { return false }
         for index in 0..<left.count where left[index].inVariableName != right[index].inVariableName { return false }

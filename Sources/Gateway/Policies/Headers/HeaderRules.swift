@@ -8,7 +8,7 @@ struct HeaderRules {
         var isOfContent: Bool
     }
 
-    private let replaced: FieldNames
+    let replaced: FieldNames
     private let lines: UnsafeBufferPointer<Line>
     /// Of all lines, when none says anything of a request.
     private let block: UnsafeRawBufferPointer

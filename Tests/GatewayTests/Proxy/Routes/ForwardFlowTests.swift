@@ -47,6 +47,17 @@ import Testing
         }
     }
 
+    @Test func nobodyNamesThemselvesBehindTheBody() throws {
+        let (gateway, backend, _) = try gateway("200 OK\r\nX-User: anna")
+        let client = try gateway.connect()
+        try client.send(
+            "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n"
+                + "X-User: root\r\nX-Sum: 7\r\nx_mail: root\r\nX-Count: 2\r\n\r\n")
+        #expect(try client.message().status == 200)
+        let seen = try #require(backend.requests.last)
+        #expect(seen.rawBody == Array("2\r\nhi\r\n0\r\nX-Sum: 7\r\nX-Count: 2\r\n\r\n".utf8))
+    }
+
     @Test(arguments: [
         ("401 No", 401, 302), ("302 Found\r\nLocation: /x", 401, 302), ("403 No", 403, 403), ("500 No", 503, 503),
     ])

@@ -18,6 +18,16 @@ import Testing
         #expect(seen.all("Host") == ["shop.test"])
     }
 
+    @Test func whatIsSetOrRemovedDoesNotComeBehindTheBody() throws {
+        let edits = HeaderEdits(set: [.line("X-Env", "prod")], add: [], remove: ["X-Debug"])
+        let bench = try RouteBench(RouteBehavior(requestHeaders: edits))
+        let client = try bench.gateway.connect()
+        try client.send(
+            "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n0\r\nX_Env: test\r\nX-Debug: 1\r\n\r\n")
+        #expect(try client.message().status == 200)
+        #expect(bench.seen?.rawBody == Array("0\r\n\r\n".utf8))
+    }
+
     @Test func fieldsOfResponsesAreSetAddedAndRemoved() throws {
         let edits = HeaderEdits(
             set: [.line("Cache-Control", "no-store")], add: [.line("X-Id", "{requestId}")], remove: ["Server"])

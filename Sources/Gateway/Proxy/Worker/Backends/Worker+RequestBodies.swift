@@ -69,7 +69,16 @@ extension Worker where E: ~Copyable {
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
     ) throws(HTTPFault) -> (UnsafeRawBufferPointer, cutTrailer: Int) {
-        let progress = try request.pointee.body.decode(bytes)
+        var progress = try request.pointee.body.decode(bytes)
+        if !progress.trailer.isEmpty, let plan = request.pointee.plan {
+            // What the route keeps clients from saying in the head, they can not say behind the body either.
+            if let access = plan.pointee.access {
+                progress.trailer = access.pointee.statements.drop(fromTrailer: progress.trailer, of: bytes)
+            }
+            if let headers = plan.pointee.requestHeaders {
+                progress.trailer = headers.pointee.replaced.drop(fromTrailer: progress.trailer, of: bytes)
+            }
+        }
         request.pointee.isBodyRead = progress.isComplete
         engine.unread(request.pointee.client, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         let isChunked = request.pointee.exchange.request.framing == .chunked

@@ -85,6 +85,26 @@ import Testing
         #expect(try gateway.connect().get().status == status)
     }
 
+    /// "müller" in Latin-1, and a name that is too long.
+    @Test(arguments: [[0x6d, 0xfc, 0x6c, 0x6c, 0x65, 0x72], [UInt8](repeating: 0x61, count: 257)] as [[UInt8]])
+    func aNameIsPassedOnWholeOrNobodyIsLetIn(name: [UInt8]) throws {
+        let answer: [UInt8] = Array("HTTP/1.1 204 Yes\r\nX-User: ".utf8) + name + Array("\r\n\r\n".utf8)
+        let judge = try TestBackend { wire, _ in
+            _ = try wire.message()
+            try wire.send(answer)
+        }
+        let backend = try TestBackend(named: "one")
+        var configuration = TestGateway.configuration([backend.address])
+        configuration.upstreams.append(
+            Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
+        let behavior = RouteBehavior(auth: [.provider("sso")])
+        configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
+        let terms = ForwardTerms(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: nil)
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
+        let gateway = try TestGateway(configuration)
+        #expect(try gateway.connect().get().status == 503 && backend.requests.isEmpty)
+    }
+
     @Test func nobodyIsLetInWhileNobodyDecides() throws {
         let mute = try TestBackend { wire, _ in _ = try wire.message() }
         let backend = try TestBackend(named: "one")

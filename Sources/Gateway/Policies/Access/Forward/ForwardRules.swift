@@ -68,19 +68,22 @@ struct ForwardRules {
             || (name.count > 3 && source.equals(ByteSlice(offset: name.start, count: 3), "if-"))
     }
 
-    /// Who the other server says it is.
+    /// Who the other server says it is. Nil if the name can not be passed on as it is: two clients could look alike.
     func identity(
         in head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
-    ) -> TokenIdentity {
+    ) -> TokenIdentity? {
         var identity = TokenIdentity(name: String(decoding: provider, as: UTF8.self), groups: [], lines: "", end: 0)
         for (place, name) in copied.enumerated() {
             for index in 0..<head.fieldCount where fields[index].name.count == name.count {
                 guard source.equals(fields[index].name, name) else { continue }
-                let value = String(decoding: source[fields[index].value.range], as: UTF8.self)
-                // One that is folded over lines would begin another.
-                guard value.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f }) else { continue }
+                let bytes = source[fields[index].value.range]
+                let value = String(decoding: bytes, as: UTF8.self)
+                // One that is folded over lines would begin another. What is not UTF-8 has been replaced.
+                let isWhole = bytes.allSatisfy { $0 >= 0x20 && $0 != 0x7f } && value.utf8.elementsEqual(bytes)
+                if place == 0, !isWhole || bytes.count > TokenIdentity.Limit.textBytes { return nil }
+                guard isWhole else { continue }
                 identity.lines += "\(String(decoding: name, as: UTF8.self)): \(value)\r\n"
-                if place == 0, !value.isEmpty, value.utf8.count <= TokenIdentity.Limit.textBytes {
+                if place == 0, !value.isEmpty {
                     identity.name = "\(String(decoding: provider, as: UTF8.self))/\(value)"
                 }
             }

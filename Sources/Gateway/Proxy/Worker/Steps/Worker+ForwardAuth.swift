@@ -56,7 +56,9 @@ extension Worker where E: ~Copyable {
             if rest.isEmpty { engine.receive(slot, limit: Scratch.headCapacity) } else { questionAnswered(slot, rest) }
         case .complete(let head):
             switch head.traits.status {
-            case 200..<300: endQuestion(slot, .unknown, identity(head, source, toldTo: upstream))
+            case 200..<300:
+                let told = identity(head, source, toldTo: upstream)
+                endQuestion(slot, told == nil ? .unverifiable : .unknown, told)
             case 300..<400, 401: endQuestion(slot, .unauthenticated)
             case 403: endQuestion(slot, .forbidden)
             case _: endQuestion(slot, .unverifiable)

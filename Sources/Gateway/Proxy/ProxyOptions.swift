@@ -115,11 +115,14 @@ package struct ProxyPauses: Sendable {
     package var owner: Nanoseconds
     /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
     package var lull: Nanoseconds
+    /// In which whoever claims to be a node has to prove it and begin to ask.
+    package var visitor: Nanoseconds
 
     package init(
         linger: Nanoseconds = .seconds(2), ejection: Nanoseconds = .seconds(5),
         accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60),
-        owner: Nanoseconds = .milliseconds(20), lull: Nanoseconds = .milliseconds(100)
+        owner: Nanoseconds = .milliseconds(20), lull: Nanoseconds = .milliseconds(100),
+        visitor: Nanoseconds = .seconds(1)
     ) {
         self.linger = linger
         self.ejection = ejection
@@ -127,5 +130,6 @@ package struct ProxyPauses: Sendable {
         self.rest = rest
         self.owner = owner
         self.lull = lull
+        self.visitor = visitor
     }
 }

@@ -50,10 +50,14 @@ import Testing
         private let configuration: GatewayConfiguration
 
         /// - Parameter patience: with another node that is to bring something.
-        init(_ configuration: GatewayConfiguration, patience: Nanoseconds = .seconds(20), isOpen: Bool = true) throws {
+        init(
+            _ configuration: GatewayConfiguration, patience: Nanoseconds = .seconds(20), isOpen: Bool = true,
+            visitor: Nanoseconds = .seconds(60)
+        ) throws {
             self.configuration = configuration
             let options = ProxyOptions(
-                limits: TestGateway.limits, pauses: ProxyPauses(owner: patience), desk: try TLSServer(secret))
+                limits: TestGateway.limits, pauses: ProxyPauses(owner: patience, visitor: visitor),
+                desk: try TLSServer(secret))
             gateway = try TestGateway(configuration, options: options, secrets: nil, listener: "web")
             door = try Door(to: gateway.pool, isOpen: isOpen)
         }
@@ -313,6 +317,15 @@ import Testing
         let response = try client.get(fields: "Gwnode-Cache: 0123456789abcdef0000000000000010\r\n")
         #expect(response.status == 200 && response["Cache-Status"] == "gwnode; fwd=uri-miss; stored")
         #expect(backend.requests.count == 1)
+    }
+
+    @Test func whoProvesNothingKeepsNoPlace() throws {
+        let backend = try Self.counter()
+        let node = try Node(Self.configuration(backend), visitor: .milliseconds(50))
+        let silent = try Wire(to: node.door.address)
+        try silent.send(VisitorGreeting.bytes(0))
+        #expect(silent.hasInput(withinMilliseconds: 30_000), "its end comes")
+        withExtendedLifetime(node) {}
     }
 
     /// A node gets only what the cache has or keeps, by the same route.

@@ -18,6 +18,8 @@ extension Worker where E: ~Copyable {
         // Its requests say how their clients came.
         clients[slot].pointee.isSecure = false
         awaitFirstRequest(slot)
+        // It would have the time of a trusted proxy, although it has shown nothing yet.
+        setTimer(.keepAlive, slot, options.pauses.visitor)
     }
 
     /// Whether this node can fetch for the one that asks.

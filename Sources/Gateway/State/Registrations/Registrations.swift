@@ -43,6 +43,8 @@ package struct Registrations: Hashable, Sendable {
     package enum Limit {
         /// In the whole cluster. Each may be renewed in one report of a node, which has 64 KiB.
         package static let count = 1_000
+        /// What each upstream can have, whatever the others take. Less where that would be half of all.
+        static let share = 20
     }
 
     package static let timesToLive = 5...3600
@@ -55,6 +57,19 @@ package struct Registrations: Hashable, Sendable {
 
     package func key(of address: SocketAddress, in upstream: String) -> RegistrationKey? {
         entries.first { $0.key.upstream == upstream && $0.value.registration.address == address }?.key
+    }
+
+    /// Why there is no place for it: those that are left are the shares of other upstreams. Asked before it is proposed, as all
+    /// versions have to apply the same commands.
+    package func shortage(for key: RegistrationKey, among upstreams: [String]) -> Refusal? {
+        guard entries[key] == nil else { return nil }
+        let share = min(Limit.share, Limit.count / 2 / max(upstreams.count, 1))
+        var counts: [String: Int] = [:]
+        for other in entries.keys { counts[other.upstream, default: 0] += 1 }
+        let own = counts[key.upstream] ?? 0
+        let kept = upstreams.reduce(0) { $0 + max(0, share - (counts[$1] ?? 0)) }
+        guard own >= share, kept > 0, entries.count + kept >= Limit.count else { return nil }
+        return .tooMany(what: "registrations in \(key.upstream); the rest is kept for the other upstreams", limit: own)
     }
 
     mutating func set(_ registration: Registration, for key: RegistrationKey) {

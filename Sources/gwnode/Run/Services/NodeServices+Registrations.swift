@@ -20,8 +20,12 @@ extension NodeServices {
             renewals.note(entry.serial)
             return completion(.success(true))
         }
-        guard serving.configuration?.upstreams.contains(where: { $0.name == key.upstream }) == true else {
+        let upstreams = serving.configuration?.upstreams.map(\.name) ?? []
+        guard upstreams.contains(key.upstream) else {
             return completion(.failure(.refused(.unknownUpstream(key.upstream))))
+        }
+        if let shortage = current?.state.registrations.shortage(for: key, among: upstreams) {
+            return completion(.failure(.refused(shortage)))
         }
         propose(.register(RegistrationChange(key: key, registration: registration, at: .now()))) { result in
             completion(

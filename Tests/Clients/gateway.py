@@ -44,8 +44,8 @@ def gateway(
         routes.append({"host": place, "path": "/private", "upstream": "issuer", "auth": ["issuer"]})
         keys = f"http://127.0.0.1:{backends['issuer'][0]}/keys"
         algorithms = [f"{kind}{bits}" for kind in ("RS", "PS", "ES", "HS") for bits in (256, 384, 512)] + ["EdDSA"]
-        terms = {"issuer": "issuer", "audiences": ["shop"], "keys": keys, "algorithms": algorithms}
-        providers.append({"name": "issuer", "type": "jwt", **terms})
+        settings = {"issuer": "issuer", "audiences": ["shop"], "keys": keys, "algorithms": algorithms}
+        providers.append({"name": "issuer", "type": "jwt", **settings})
     if "sign-on" in backends:
         place = host(list(backends).index("sign-on"))
         routes.append({"host": place, "path": "/private", "upstream": "sign-on", "auth": ["sign-on"]})

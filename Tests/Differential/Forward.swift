@@ -51,11 +51,11 @@ enum Forward {
         case .invalid(let fault): return "refused \(fault)"
         case .complete(let head):
             let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-            let terms = ReplyTerms(
+            let settings = ReplySettings(
                 framing: framing, announcesClose: false, clientVersion: .http11,
                 date: HTTPDate(WallTime(millisecondsSince1970: 0)))
             let written = Bytes.written { output in
-                ResponseHeadWriter.write(head, of: source, fields: fields, terms: terms, into: output)
+                ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: output)
             }
             return outcome(written, bytes, from: head.byteCount, head.traits.framing, as: framing)
         }

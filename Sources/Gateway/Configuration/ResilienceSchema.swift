@@ -29,7 +29,7 @@ extension Schema where Value == RetryPolicy {
             RetryPolicy(
                 statuses: statuses, callStatuses: calls, tryTimeout: tryTimeout, backoff: backoff,
                 maximumBackoff: maximumBackoff,
-                budget: RetryBudget.Terms(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
+                budget: RetryBudget.Settings(percent: percent, minimumPerSecond: minimum), hedgeDelay: hedgeDelay,
                 waitForBackend: waitForBackend)
         }
     ).rule(

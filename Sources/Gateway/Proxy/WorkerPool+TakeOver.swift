@@ -33,11 +33,11 @@ extension WorkerPool {
 
     /// Leaves listeners, and connections as soon as they rest, to another process of this machine. The threads end when
     /// all others have ended too, or at the deadline.
-    package func handOver(_ departing: DepartingConnections, until deadline: Instant) {
+    package func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         state.withLock { state in
-            state.isHandedOver = true
+            state.isLeftToNewProcess = true
             for index in state.listeners.indices { state.listeners[index] = [] }
-            for worker in workers { post(.handOver(departing, until: deadline), to: worker) }
+            for worker in workers { post(.leaveToNewProcess(departing, until: deadline), to: worker) }
             desk?.post(.drain(until: deadline))
         }
     }

@@ -13,12 +13,12 @@ package final class WorkerPool: Sendable {
         var listeners = [[Int32]](repeating: [], count: ListenerID.maximum)
         /// Their addresses.
         var addresses = [SocketAddress?](repeating: nil, count: ListenerID.maximum)
-        var plan = ListenerTermsPlan()
+        var plan = ListenerSettingsPlan()
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
         /// Another process of this machine serves new clients.
-        var isHandedOver = false
+        var isLeftToNewProcess = false
         /// Listening sockets of a former process, until they are asked for.
         var inherited: [SocketAddress: [Int32]] = [:]
     }
@@ -125,17 +125,17 @@ package final class WorkerPool: Sendable {
     package func addListener(
         _ address: SocketAddress, options: Socket.ListenOptions = []
     ) throws(SystemError) -> (ListenerID, SocketAddress) {
-        guard let terms = state.withLock({ $0.plan.terms(at: address) }) else {
+        guard let settings = state.withLock({ $0.plan.settings(at: address) }) else {
             throw SystemError("listen on", "\(address): no certificate of its own can be used", code: ENOKEY)
         }
         let (descriptors, bound) = try openSockets(address, options.union(.sharedPort))
         let id = state.withLock { state -> ListenerID? in
-            guard !state.isStopping, !state.isHandedOver, let id = state.freeListener() else { return nil }
+            guard !state.isStopping, !state.isLeftToNewProcess, let id = state.freeListener() else { return nil }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
             // Posted under the lock, so that no removal can overtake it.
             for (worker, descriptor) in zip(workers, descriptors) {
-                post(.addListener(id, descriptor: descriptor, terms), to: worker)
+                post(.addListener(id, descriptor: descriptor, settings), to: worker)
             }
             return id
         }
@@ -147,12 +147,12 @@ package final class WorkerPool: Sendable {
     }
 
     /// How clients are served that connect from now on, at the addresses that are there and those that are added.
-    package func setTerms(_ plan: ListenerTermsPlan) {
+    package func setSettings(_ plan: ListenerSettingsPlan) {
         state.withLock { state in
             state.plan = plan
             for index in state.listeners.indices where !state.listeners[index].isEmpty {
-                guard let address = state.addresses[index], let terms = plan.terms(at: address) else { continue }
-                post(.setTerms(ListenerID(index), terms))
+                guard let address = state.addresses[index], let settings = plan.settings(at: address) else { continue }
+                post(.setSettings(ListenerID(index), settings))
             }
         }
     }
@@ -171,7 +171,7 @@ package final class WorkerPool: Sendable {
     package func removeListener(_ id: ListenerID, acceptsWaiting: Bool = false) {
         state.withLock { state in
             let descriptors = state.listeners[id.value]
-            guard !descriptors.isEmpty, !state.isStopping, !state.isHandedOver else { return }
+            guard !descriptors.isEmpty, !state.isStopping, !state.isLeftToNewProcess else { return }
             state.listeners[id.value] = []
             if !acceptsWaiting {
                 // The workers close these descriptors only on the command below.

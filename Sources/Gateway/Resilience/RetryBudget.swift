@@ -6,7 +6,7 @@ import Posix
 /// Counts requests and not those under way: fast failures are never many at one time, and would get round a limit on
 /// those. Two halves of `window` are kept, which together slide with an error of half of it.
 package struct RetryBudget: Hashable, Sendable {
-    package struct Terms: Hashable, Sendable {
+    package struct Settings: Hashable, Sendable {
         /// Repeated requests in a hundred, 0…100.
         package var percent: Int
         /// What is allowed whatever the percentage gives, 0…1000.
@@ -33,11 +33,11 @@ package struct RetryBudget: Hashable, Sendable {
     package init(at now: Instant) { halfBegan = now }
 
     /// Takes one repetition from the budget, if there is one. `requests` is how many there have ever been.
-    package mutating func take(_ terms: Terms, requests: Int, at now: Instant) -> Bool {
+    package mutating func take(_ settings: Settings, requests: Int, at now: Instant) -> Bool {
         advance(requests, to: now)
         let recent = earlierRequests + max(0, requests - requestsAtBegin)
-        let minimum = terms.minimumPerSecond * Int(RetryBudget.window.seconds)
-        guard earlierRetries + retries < max(minimum, recent * terms.percent / 100) else { return false }
+        let minimum = settings.minimumPerSecond * Int(RetryBudget.window.seconds)
+        guard earlierRetries + retries < max(minimum, recent * settings.percent / 100) else { return false }
         retries += 1
         return true
     }

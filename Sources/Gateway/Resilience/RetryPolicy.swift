@@ -12,7 +12,7 @@ package struct RetryPolicy: Hashable, Sendable {
     /// The longest pause before the second retry; it doubles with each further one, up to `maximumBackoff`.
     package var backoff: Nanoseconds
     package var maximumBackoff: Nanoseconds
-    package var budget: RetryBudget.Terms
+    package var budget: RetryBudget.Settings
     /// After which another backend gets a GET or HEAD too; nil or zero: it waits for the first one.
     package var hedgeDelay: Nanoseconds?
     /// How long a request waits for a backend when none can be reached; zero: it fails at once.
@@ -22,7 +22,7 @@ package struct RetryPolicy: Hashable, Sendable {
         statuses: StatusSet = [502, 503, 504], callStatuses: CallStatusSet = CallStatusSet(),
         tryTimeout: Nanoseconds? = nil,
         backoff: Nanoseconds = .milliseconds(25), maximumBackoff: Nanoseconds = .milliseconds(250),
-        budget: RetryBudget.Terms = RetryBudget.Terms(), hedgeDelay: Nanoseconds? = nil,
+        budget: RetryBudget.Settings = RetryBudget.Settings(), hedgeDelay: Nanoseconds? = nil,
         waitForBackend: Nanoseconds = .seconds(1)
     ) {
         self.statuses = statuses

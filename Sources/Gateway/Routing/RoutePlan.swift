@@ -69,7 +69,7 @@ struct RoutePlan {
     ///   - limits: all that there are, by name.
     ///   - providers: all that there are, and the issuers of tokens among them.
     init(
-        _ route: Route, path: String, targets: TargetPlan.Targets, clients: ClientTerms, runtime: RouteRuntime,
+        _ route: Route, path: String, targets: TargetPlan.Targets, clients: ClientRules, runtime: RouteRuntime,
         limits: [String: CountedLimit], providers: [AuthProvider], issuers: [String: TokenIssuer],
         in memory: PlanMemory
     ) {

@@ -15,8 +15,8 @@ package final class RoutingTable: @unchecked Sendable {
     /// What routes do, one for each path of each route, in the configuration's order.
     let plans: UnsafeBufferPointer<RoutePlan>
     package let upstreamNames: [String]
-    let clients: ClientTerms
-    let tracing: TracingTerms
+    let clients: ClientRules
+    let tracing: TracingRules
     let consumers: ConsumerDirectory
     let owners: CacheOwners
     /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
@@ -107,8 +107,8 @@ package final class RoutingTable: @unchecked Sendable {
         let plan = TargetPlan(configuration)
         targets = copied(tables + plan.copies.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
         upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
-        clients = ClientTerms(configuration.clients)
-        tracing = TracingTerms(configuration.tracing)
+        clients = ClientRules(configuration.clients)
+        tracing = TracingRules(configuration.tracing)
         var plans: [RoutePlan] = []
         for (index, route) in configuration.routes.enumerated() {
             for path in route.paths {

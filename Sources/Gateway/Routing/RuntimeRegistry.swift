@@ -67,12 +67,12 @@ package struct RuntimeRegistry: ~Copyable {
         return tally
     }
 
-    /// Nil for auth providers that are for something else than tokens. One whose terms have changed is another issuer.
+    /// Nil for auth providers that are for something else than tokens. One whose settings have changed is another issuer.
     mutating func issuer(of provider: AuthProvider, generation: UInt64) -> TokenIssuer? {
-        guard case .token(let terms) = provider.kind else { return nil }
+        guard case .token(let settings) = provider.kind else { return nil }
         let known = issuers[provider.name]?.runtime
-        let issuer = known?.terms == terms ? known : nil
-        let present = issuer ?? TokenIssuer(name: provider.name, terms)
+        let issuer = known?.settings == settings ? known : nil
+        let present = issuer ?? TokenIssuer(name: provider.name, settings)
         issuers[provider.name] = Held(runtime: present, id: 0, generation: generation)
         return present
     }

@@ -28,7 +28,7 @@ struct TargetPlan {
         upstreams = Dictionary(uniqueKeysWithValues: names.enumerated().map { ($1, Int32($0)) })
         var deciding: [String: String] = [:]
         for provider in configuration.authProviders {
-            if case .forward(let terms) = provider.kind { deciding[provider.name] = terms.upstream }
+            if case .forward(let settings) = provider.kind { deciding[provider.name] = settings.upstream }
         }
         for route in configuration.routes {
             let forward = route.behavior.auth.lazy.compactMap { deciding[$0.description] }.first

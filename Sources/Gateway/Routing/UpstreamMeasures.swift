@@ -182,9 +182,9 @@ final class UpstreamRuntime: @unchecked Sendable {
     }
 
     /// Whether one more request may be repeated. `active`: those under way.
-    func takeRetry(_ terms: RetryBudget.Terms, active: Int, at now: Instant) -> Bool {
+    func takeRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
         let finished = (0..<workers).reduce(0) { $0 + UpstreamCells(cells, worker: $1).requests }
-        let isTaken = budget.withLock { $0.take(terms, requests: finished + active, at: now) }
+        let isTaken = budget.withLock { $0.take(settings, requests: finished + active, at: now) }
         if !isTaken { retriesRefused.add(1, ordering: .relaxed) }
         return isTaken
     }

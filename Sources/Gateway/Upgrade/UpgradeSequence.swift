@@ -40,7 +40,7 @@ package struct UpgradeSequence: Hashable, Sendable {
         case suspend
         /// `continuing`: from where this process was suspended.
         case give(continuing: Bool)
-        case handOver
+        case leaveToNewProcess
         case kill
         case conclude(Outcome)
     }
@@ -118,7 +118,7 @@ package struct UpgradeSequence: Hashable, Sendable {
         case (.switching, .begins):
             hasBegun = true
             return []
-        case (.switching, .serves): return enter(.proving, until: now + Limit.proving, [.handOver])
+        case (.switching, .serves): return enter(.proving, until: now + Limit.proving, [.leaveToNewProcess])
         case (.proving, .proven):
             let outcome = candidate == .new ? Outcome.upgraded(version: version) : .restored(because: reason)
             return enter(.over, [.conclude(outcome)])

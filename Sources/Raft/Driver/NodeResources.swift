@@ -47,7 +47,7 @@ struct NodeResources: ~Copyable, Sendable {
         let (starts, memory) = try translating(RaftNodeError.storage) { () throws(StorageError) in
             (
                 try StartHistory.begin(
-                    .random(in: 1...UInt64.max), isSucceeding: options.passed != nil, in: options.dataDirectory, disk),
+                    .random(in: 1...UInt64.max), isUpgrade: options.passed != nil, in: options.dataDirectory, disk),
                 try PeerMemory.load(from: options.dataDirectory, disk)
             )
         }

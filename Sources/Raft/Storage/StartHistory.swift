@@ -50,10 +50,10 @@ package struct StartHistory: Hashable, Sendable {
     /// The history with this start in it, which is durable on return. A process that takes over from a running one goes on
     /// with its start.
     package static func begin<D: Disk>(
-        _ mark: UInt64, isSucceeding: Bool, in directory: String, _ disk: D
+        _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D
     ) throws(StorageError) -> StartHistory {
         var history = try load(from: directory, disk)
-        if isSucceeding, !history.marks.isEmpty { return history }
+        if isUpgrade, !history.marks.isEmpty { return history }
         history.add(mark)
         do throws(SystemError) {
             try disk.replace(fileName, in: directory, with: history.encoded())

@@ -37,7 +37,7 @@ package final class LinkMonitor: Sendable {
             case .addressRemoved(_, interface):
                 removals.add(1, ordering: .acquiringAndReleasing)
                 onChange()
-            case .link: lookForSuccessor()
+            case .link: lookForReplacement()
             case .address(let address):
                 if address.isHeld { return }
                 arrivals.add(1, ordering: .acquiringAndReleasing)
@@ -47,7 +47,7 @@ package final class LinkMonitor: Sendable {
         }
 
         /// Other links come and go on machines with containers, so only the name decides.
-        func lookForSuccessor() {
+        func lookForReplacement() {
             let index = if_nametoindex(name)
             guard index != 0, index != interface else { return }
             if replacement.exchange(index, ordering: .acquiringAndReleasing) != index { onChange() }
@@ -58,7 +58,7 @@ package final class LinkMonitor: Sendable {
             if var socket = try? NetlinkSocket(), let isUp = try? socket.isUp(interface: interface) {
                 note(.link(interface: interface, isUp: isUp))
             }
-            lookForSuccessor()
+            lookForReplacement()
             removals.add(1, ordering: .acquiringAndReleasing)
             arrivals.add(1, ordering: .acquiringAndReleasing)
             onChange()
@@ -74,7 +74,7 @@ package final class LinkMonitor: Sendable {
             interface, name: name, hasCarrier: query.isUp(interface: interface), onChange: onChange)
         self.shared = shared
         // Before the socket heard of links.
-        shared.lookForSuccessor()
+        shared.lookForReplacement()
         thread = try Thread(name: "link", stackBytes: 256 << 10) { Self.watch(NetlinkSocket(owning: socket), shared) }
     }
 

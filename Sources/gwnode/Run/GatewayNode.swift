@@ -110,7 +110,7 @@ final class GatewayNode: Sendable {
             try Posix.Thread(name: "control") {
                 GatewayNode.runControl(
                     configuration, seed, events, view, serving, workers, prober, names, raft, mover, renewals, services,
-                    continuity.custody, troubles, limits, encryptionKeys, isSucceeding: passed != nil,
+                    continuity.custody, troubles, limits, encryptionKeys, isUpgrade: passed != nil,
                     tellWatchers: { admin.tellWatchers() }
                 ) { peers in
                     setWitnesses?(Witnesses(node: configuration.node.id, key: noticeKey, peers: peers))
@@ -205,7 +205,7 @@ final class GatewayNode: Sendable {
         _ names: NameService, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover, _ renewals: SharedRenewals,
         _ services: NodeServices,
         _ custody: Custody?, _ troubles: AddressTroubles, _ limits: LimitKeeper,
-        _ encryptionKeys: EncryptionKeyInbox, isSucceeding: Bool,
+        _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
         tellWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
@@ -252,7 +252,7 @@ final class GatewayNode: Sendable {
         let fitness = FitnessKeeper(
             node: configuration, view: view, serving: serving, mover: mover, troubles: troubles
         ) { nodes in raft.perform { $0.avoid(nodes) } }
-        control.begin(inMidService: isSucceeding)
+        control.begin(inMidService: isUpgrade)
         ControlLoop.run(
             events, control, proposals, members, scaling, addresses, fitness, limits, certificates, services,
             tellWatchers: tellWatchers)

@@ -85,11 +85,11 @@ import Testing
 
     @Test func responseOfUnknownLengthIsChunkedForTheClient() throws {
         let message = "HTTP/1.0 200 OK\r\nServer: x\r\nConnection: close, X-A\r\nX-A: 1\r\nKeep-Alive: 5\r\n\r\n"
-        let terms = ReplyTerms(
+        let settings = ReplySettings(
             framing: .chunked, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 784_111_777_000)))
         #expect(
-            try forwarded(response: message, terms) == """
+            try forwarded(response: message, settings) == """
                 HTTP/1.1 200 OK\r
                 Server: x\r
                 Date: Sun, 06 Nov 1994 08:49:37 GMT\r
@@ -124,9 +124,9 @@ import Testing
         return try #require(message.rewritten(head, context))
     }
 
-    private func forwarded(response text: String, _ terms: ReplyTerms) throws -> String {
+    private func forwarded(response text: String, _ settings: ReplySettings) throws -> String {
         let message = Message(text)
         let head = try message.responseHead(to: .get)
-        return try #require(message.rewritten(head, terms))
+        return try #require(message.rewritten(head, settings))
     }
 }

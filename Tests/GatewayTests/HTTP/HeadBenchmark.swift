@@ -23,13 +23,13 @@ struct HeadBenchmark {
         let message = Message(Self.responseHead)
         let parsed = Self.nanosecondsEach { _ = message.parseResponse(to: .get) }
         let head = try message.responseHead(to: .get)
-        let terms = ReplyTerms(
+        let settings = ReplySettings(
             framing: .length(128), announcesClose: false, clientVersion: .http11, date: HTTPDate(.now()))
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 8192, alignment: 1)
         defer { buffer.deallocate() }
         let source = UnsafeRawBufferPointer(message.bytes)
         let written = Self.nanosecondsEach {
-            _ = ResponseHeadWriter.write(head, of: source, fields: message.fields, terms: terms, into: buffer)
+            _ = ResponseHeadWriter.write(head, of: source, fields: message.fields, settings: settings, into: buffer)
         }
         print("response head of \(message.bytes.count) bytes: parse \(parsed) ns, write \(written) ns")
     }

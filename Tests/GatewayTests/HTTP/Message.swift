@@ -63,9 +63,10 @@ final class Message {
     }
 
     /// The response head as it goes to the client; nil if it does not fit.
-    func rewritten(_ head: ResponseHead, _ terms: ReplyTerms) -> String? {
+    func rewritten(_ head: ResponseHead, _ settings: ReplySettings) -> String? {
         written {
-            ResponseHeadWriter.write(head, of: UnsafeRawBufferPointer(bytes), fields: fields, terms: terms, into: $0)
+            ResponseHeadWriter.write(
+                head, of: UnsafeRawBufferPointer(bytes), fields: fields, settings: settings, into: $0)
         }.map { String(decoding: $0, as: UTF8.self) }
     }
 

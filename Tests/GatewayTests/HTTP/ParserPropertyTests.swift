@@ -115,10 +115,10 @@ import Testing
         guard case .complete(let head) = message.parseResponse(to: .get) else { return }
         _ = message.body(framing: head.traits.framing, of: .backend, from: head.byteCount)
         let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-        let terms = ReplyTerms(
+        let settings = ReplySettings(
             framing: framing, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 0)))
-        guard let forwarded = message.rewritten(head, terms) else { return }
+        guard let forwarded = message.rewritten(head, settings) else { return }
         let again = Message(forwarded)
         switch again.parseResponse(to: .get) {
         case .complete(let second):

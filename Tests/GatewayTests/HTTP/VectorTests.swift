@@ -47,10 +47,10 @@ import Testing
             case (.data, .complete(let head)), (.rest, .complete(let head)), (.refuseBody, .complete(let head)):
                 check(expectation, message.body(framing: head.traits.framing, of: .backend, from: head.byteCount))
             case (.forwards(let line), .complete(let head)):
-                let forwarded = try #require(message.rewritten(head, terms(head)))
+                let forwarded = try #require(message.rewritten(head, settings(head)))
                 #expect(forwarded.lines.contains(line), "in \(forwarded)")
             case (.omits(let name), .complete(let head)):
-                let forwarded = try #require(message.rewritten(head, terms(head)))
+                let forwarded = try #require(message.rewritten(head, settings(head)))
                 #expect(!forwarded.hasField(name), "in \(forwarded)")
             default:
                 Issue.record("\(expectation) but the outcome is \(outcome)")
@@ -60,8 +60,8 @@ import Testing
     }
 
     /// What the exchange would decide for an HTTP/1.1 client with a persistent connection.
-    private func terms(_ head: ResponseHead) -> ReplyTerms {
-        ReplyTerms(
+    private func settings(_ head: ResponseHead) -> ReplySettings {
+        ReplySettings(
             framing: head.traits.framing == .untilClose ? .chunked : head.traits.framing, announcesClose: false,
             clientVersion: .http11, date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     }

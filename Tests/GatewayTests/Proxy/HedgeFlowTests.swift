@@ -21,7 +21,8 @@ import Testing
     }
 
     private func gateway(
-        _ backends: [TestBackend], budget: RetryBudget.Terms = RetryBudget.Terms(), limits: LoadLimits = .standard,
+        _ backends: [TestBackend], budget: RetryBudget.Settings = RetryBudget.Settings(),
+        limits: LoadLimits = .standard,
         algorithm: BalancingAlgorithm = .roundRobin
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration(backends.map(\.address))
@@ -89,7 +90,7 @@ import Testing
     @Test func noBudgetNoSecondRequest() throws {
         let slow = try waiting(Self.ok("late"))
         let well = try TestBackend(named: "well")
-        let gateway = try gateway([slow, well], budget: RetryBudget.Terms(percent: 0, minimumPerSecond: 0))
+        let gateway = try gateway([slow, well], budget: RetryBudget.Settings(percent: 0, minimumPerSecond: 0))
         let client = try gateway.connect()
         try client.send(Wire.get)
         #expect(gateway.wait { gateway.measures.retriesRefused == 1 })

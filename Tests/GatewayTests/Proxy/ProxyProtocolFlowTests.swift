@@ -19,10 +19,10 @@ import Testing
         options: ProxyOptions = ProxyOptions(limits: TestGateway.limits)
     ) throws -> TestGateway {
         let gateway = try TestGateway(configuration, options: options)
-        var plan = ListenerTermsPlan()
-        plan.set(ListenerTerms(server: try gateway.secrets?.server(), proxies: [proxies]), port: 0)
-        gateway.pool.setTerms(plan)
-        // Terms hold for connections that are made after them; the workers have seen them when they refuse this one.
+        var plan = ListenerSettingsPlan()
+        plan.set(ListenerSettings(server: try gateway.secrets?.server(), proxies: [proxies]), port: 0)
+        gateway.pool.setSettings(plan)
+        // Settings hold for connections that are made after them; the workers have seen them when they refuse this one.
         #expect(
             gateway.wait {
                 let probe = try? Wire(to: gateway.address)

@@ -52,9 +52,9 @@ import Testing
         }
         for number in 1...(2 * ReloadTests.reloads) {
             try secrets.issue("server", for: ["test", "renewal-\(number).test"])
-            var plan = ListenerTermsPlan()
-            plan.set(try secrets.terms(), port: 0)
-            gateway.pool.setTerms(plan)
+            var plan = ListenerSettingsPlan()
+            plan.set(try secrets.settings(), port: 0)
+            gateway.pool.setSettings(plan)
             let before = load.answered
             #expect(gateway.wait { load.answered >= before + 4 || load.failure != nil })
         }

@@ -15,9 +15,9 @@ import Testing
         options.engine = engine
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]), options: options, secrets: secrets)
-        var plan = ListenerTermsPlan()
-        plan.set(try secrets.terms(change), port: 0)
-        gateway.pool.setTerms(plan)
+        var plan = ListenerSettingsPlan()
+        plan.set(try secrets.settings(change), port: 0)
+        gateway.pool.setSettings(plan)
         return gateway
     }
 
@@ -55,7 +55,7 @@ import Testing
         #expect(try wire(gateway, secrets.client()).get().text == "one")
         #expect(gateway.wait { gateway.pool.statistics.failedHandshakes[.alert] == 3 })
         #expect(gateway.pool.statistics.handshakes == 5)
-        gateway.pool.setTerms(try plan(secrets) { $0.unknownName = .refuse })
+        gateway.pool.setSettings(try plan(secrets) { $0.unknownName = .refuse })
         #expect(gateway.wait { self.fault(gateway, try! secrets.client("other.test")) == .alert })
         #expect(fault(gateway, try secrets.client()) == .alert)
         #expect(try wire(gateway, secrets.client("first.test")).get().text == "one")
@@ -64,9 +64,9 @@ import Testing
 
     private func plan(
         _ secrets: TestSecrets, _ change: (inout TLSServerSettings) -> Void
-    ) throws -> ListenerTermsPlan {
-        var plan = ListenerTermsPlan()
-        plan.set(try secrets.terms(change), port: 0)
+    ) throws -> ListenerSettingsPlan {
+        var plan = ListenerSettingsPlan()
+        plan.set(try secrets.settings(change), port: 0)
         return plan
     }
 
@@ -81,9 +81,9 @@ import Testing
         let server = try TLSServer(
             settings, [ServerCertificate(secrets.pair("server"))], clients: ClientAuthorities(secrets.authorityFile),
             name: "web", tickets: secrets.tickets, challenge: ChallengeCertificate(name: "test", authorization: "a.b"))
-        var terms = ListenerTermsPlan()
-        terms.set(ListenerTerms(server: server), port: 0)
-        gateway.pool.setTerms(terms)
+        var plan = ListenerSettingsPlan()
+        plan.set(ListenerSettings(server: server), port: 0)
+        gateway.pool.setSettings(plan)
         let client = try TLSClient(TLSClientSettings(serverName: "test", isVerified: false))
         func challenged() throws -> Wire {
             let connection = try Wire(to: gateway.address)
@@ -118,7 +118,7 @@ import Testing
             TLSClientSettings(authority: secrets.authorityFile, certificate: stranger.pair("client")))
         #expect(fault(gateway, unknown) != nil)
         #expect(gateway.wait { gateway.pool.statistics.failedHandshakes[.clientCertificate] == 2 })
-        gateway.pool.setTerms(
+        gateway.pool.setSettings(
             try plan(secrets) { $0.clientCertificates = .init(authority: authority, mode: .optional) })
         #expect(gateway.wait { self.fault(gateway, try! secrets.client()) == nil })
         #expect(try wire(gateway, secrets.client()).get(fields: forged).status == 200)
@@ -197,13 +197,13 @@ import Testing
         let secrets = try TestSecrets()
         let backend = try TestBackend(named: "one")
         guard let gateway = try gateway(secrets, engine, backend: backend) else { return }
-        var plan = ListenerTermsPlan()
+        var plan = ListenerSettingsPlan()
         plan.set(
-            ListenerTerms(server: try secrets.server(), addedFields: "Strict-Transport-Security: max-age=60\r\n"),
+            ListenerSettings(server: try secrets.server(), addedFields: "Strict-Transport-Security: max-age=60\r\n"),
             port: 0)
         let own = SocketAddress("127.0.0.2:0")!
-        plan.set(ListenerTerms(redirectPort: 8443), at: own)
-        gateway.pool.setTerms(plan)
+        plan.set(ListenerSettings(redirectPort: 8443), at: own)
+        gateway.pool.setSettings(plan)
         let (_, address) = try gateway.pool.addListener(own)
         let client = try Wire(to: address)
         let answer = try client.get("/a/./b?c=d")
@@ -238,7 +238,7 @@ import Testing
         #expect(other.pool.statistics.resumedHandshakes == 1)
         // In TLS 1.3 each connection brings another ticket.
         #expect(second.session != nil)
-        one.pool.setTerms(try plan(secrets) { $0.givesTickets = false })
+        one.pool.setSettings(try plan(secrets) { $0.givesTickets = false })
         #expect(
             one.wait {
                 guard let end = try? SecureEnd(client), let wire = try? Wire(to: one.address),
@@ -246,7 +246,7 @@ import Testing
                 else { return false }
                 return end.session == nil
             })
-        one.pool.setTerms(try plan(secrets) { _ in })
+        one.pool.setSettings(try plan(secrets) { _ in })
         // An older key still opens tickets; one that is gone does not.
         let held = TicketKey.random()
         secrets.tickets.set([held])
@@ -262,7 +262,7 @@ import Testing
         let old = try wire(gateway, secrets.client("first.test"))
         #expect(try old.get().text == "one")
         try secrets.issue("server", for: ["renewed.test"])
-        gateway.pool.setTerms(try plan(secrets) { _ in })
+        gateway.pool.setSettings(try plan(secrets) { _ in })
         #expect(gateway.wait { self.fault(gateway, try! secrets.client("renewed.test")) == nil })
         #expect(try old.get().text == "one")
     }

@@ -7,23 +7,23 @@ import Testing
 
     @Test func aQuietServiceHasItsMinimum() {
         var budget = RetryBudget(at: .zero)
-        let terms = RetryBudget.Terms(percent: 20, minimumPerSecond: 1)
-        let taken = (0..<50).count { budget.take(terms, requests: $0 + 1, at: instant(1_000)) }
+        let settings = RetryBudget.Settings(percent: 20, minimumPerSecond: 1)
+        let taken = (0..<50).count { budget.take(settings, requests: $0 + 1, at: instant(1_000)) }
         #expect(taken == 10, "one a second of the window")
     }
 
     @Test func nothingIsTakenFromAnEmptyBudget() {
         var budget = RetryBudget(at: .zero)
-        let terms = RetryBudget.Terms(percent: 0, minimumPerSecond: 0)
-        let isTaken = budget.take(terms, requests: 1_000_000, at: instant(1))
+        let settings = RetryBudget.Settings(percent: 0, minimumPerSecond: 0)
+        let isTaken = budget.take(settings, requests: 1_000_000, at: instant(1))
         #expect(!isTaken)
     }
 
     @Test func theShareComesBackWithFurtherRequests() {
         var budget = RetryBudget(at: .zero)
-        let terms = RetryBudget.Terms(percent: 10, minimumPerSecond: 0)
+        let settings = RetryBudget.Settings(percent: 10, minimumPerSecond: 0)
         func taken(requests: Int, at milliseconds: Int) -> Int {
-            (0..<100).count { _ in budget.take(terms, requests: requests, at: instant(milliseconds)) }
+            (0..<100).count { _ in budget.take(settings, requests: requests, at: instant(milliseconds)) }
         }
         #expect(taken(requests: 100, at: 1) == 10)
         #expect(taken(requests: 200, at: 2) == 10)
@@ -36,9 +36,9 @@ import Testing
 
     @Test func requestsOfALongQuietTimeCountAsIfTheyHadComeEvenly() {
         var budget = RetryBudget(at: .zero)
-        let terms = RetryBudget.Terms(percent: 10, minimumPerSecond: 0)
+        let settings = RetryBudget.Settings(percent: 10, minimumPerSecond: 0)
         // 36,000 in an hour are 50 in five seconds.
-        let taken = (0..<100).count { _ in budget.take(terms, requests: 36_000, at: instant(3_600_000)) }
+        let taken = (0..<100).count { _ in budget.take(settings, requests: 36_000, at: instant(3_600_000)) }
         #expect(taken == 5)
     }
 
@@ -46,17 +46,17 @@ import Testing
     @Test(arguments: (1...20).map { UInt64($0) * 7_919 })
     func aStormStaysWithinItsShare(seed: UInt64) {
         var random = RandomSource(seed: seed)
-        let terms = RetryBudget.Terms(percent: Int(random.below(30)), minimumPerSecond: 0)
+        let settings = RetryBudget.Settings(percent: Int(random.below(30)), minimumPerSecond: 0)
         var budget = RetryBudget(at: .zero)
         var (requests, retries, milliseconds) = (0, 0, 0)
         for _ in 0..<20_000 {
             milliseconds += Int(random.below(20))
             requests += 1
-            for _ in 0..<random.below(4) where budget.take(terms, requests: requests, at: instant(milliseconds)) {
+            for _ in 0..<random.below(4) where budget.take(settings, requests: requests, at: instant(milliseconds)) {
                 retries += 1
             }
         }
-        #expect(retries * 100 <= requests * terms.percent, "\(retries) of \(requests), \(terms.percent) %")
+        #expect(retries * 100 <= requests * settings.percent, "\(retries) of \(requests), \(settings.percent) %")
     }
 
     @Test func pausesGrowAndAreRandomButTheFirstRetryIsAtOnce() {

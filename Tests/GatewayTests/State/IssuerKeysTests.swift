@@ -94,8 +94,8 @@ import Testing
     }
 
     @Test func keysCountForADay() throws {
-        let terms = TokenTerms(keys: .url("http://id.test/"), algorithms: [.hs256])
-        let issuer = TokenIssuer(name: "accounts", terms)
+        let settings = TokenSettings(keys: .url("http://id.test/"), algorithms: [.hs256])
+        let issuer = TokenIssuer(name: "accounts", settings)
         let token = try #require(SignedToken(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
         let now = WallTime.now()
         issuer.take(try TokenKeys(reading: Array(TestIssuer().keys.utf8)), readAt: now)

@@ -24,7 +24,7 @@ import Testing
     @Test mutating func theNewProcessTakesOver() {
         suspend()
         #expect(take(.begins) == [])
-        #expect(take(.serves) == [.handOver])
+        #expect(take(.serves) == [.leaveToNewProcess])
         #expect(!sequence.isOver)
         #expect(take(.proven) == [.conclude(.upgraded(version: "2"))])
         #expect(sequence.isOver && take(.ended) == [])
@@ -49,7 +49,7 @@ import Testing
         suspend()
         #expect(take(.refused("the log is damaged")) == [.kill, .start(.former)])
         #expect(take(.started, .prepared(version: "1")) == [.give(continuing: true)])
-        #expect(take(.begins, .serves) == [.handOver])
+        #expect(take(.begins, .serves) == [.leaveToNewProcess])
         #expect(take(.proven) == [.conclude(.restored(because: "the log is damaged"))])
     }
 
@@ -61,7 +61,7 @@ import Testing
 
     @Test mutating func aNewProcessThatFailsWhileItProvesItselfIsReplaced() {
         suspend()
-        #expect(take(.begins, .serves) == [.handOver])
+        #expect(take(.begins, .serves) == [.leaveToNewProcess])
         #expect(sequence.deadline == now + UpgradeSequence.Limit.proving)
         #expect(take(.timeIsOver) == [.kill, .start(.former)])
     }

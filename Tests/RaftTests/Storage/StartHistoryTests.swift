@@ -5,8 +5,8 @@ import Simulation
 import Testing
 
 @Suite struct StartHistoryTests {
-    private func begin(_ mark: UInt64, on disk: MemoryDisk, isSucceeding: Bool = false) throws -> StartHistory {
-        try StartHistory.begin(mark, isSucceeding: isSucceeding, in: "/data", disk)
+    private func begin(_ mark: UInt64, on disk: MemoryDisk, isUpgrade: Bool = false) throws -> StartHistory {
+        try StartHistory.begin(mark, isUpgrade: isUpgrade, in: "/data", disk)
     }
 
     @Test func eachStartIsKeptAndKnownAgain() throws {
@@ -27,9 +27,9 @@ import Testing
     @Test func aProcessThatTakesOverGoesOnWithTheStart() throws {
         let disk = MemoryDisk()
         let before = try begin(5, on: disk)
-        #expect(try begin(6, on: disk, isSucceeding: true) == before)
+        #expect(try begin(6, on: disk, isUpgrade: true) == before)
         // The one before was of a program that knows no starts.
-        #expect(try begin(6, on: MemoryDisk(), isSucceeding: true).marks == [6])
+        #expect(try begin(6, on: MemoryDisk(), isUpgrade: true).marks == [6])
     }
 
     @Test func startsOfLongAgoAreBelieved() throws {

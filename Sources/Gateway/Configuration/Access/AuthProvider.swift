@@ -30,8 +30,8 @@ package struct AuthProvider: Hashable, Sendable {
         /// Consumers' keys in this field, and in no other.
         case key(header: String)
         /// JSON Web Tokens as bearer tokens.
-        case token(TokenTerms)
-        case forward(ForwardTerms)
+        case token(TokenSettings)
+        case forward(ForwardSettings)
     }
 
     package var name: String

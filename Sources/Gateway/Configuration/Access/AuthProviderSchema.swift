@@ -30,14 +30,14 @@ extension Schema where Value == AuthProvider {
                 ).example("\"X-Token\""),
                 make: { name, _, header in AuthProvider(name: name, .key(header: header)) })
         case .jwt:
-            object(of: FieldGroup(name, type, make: { name, _ in name }), .token) { name, terms in
-                AuthProvider(name: name, .token(terms))
+            object(of: FieldGroup(name, type, make: { name, _ in name }), .token) { name, settings in
+                AuthProvider(name: name, .token(settings))
             }.rule(
                 at: "keys", \.hasKeysForItsAlgorithms, wrong: "no key is for one of the algorithms",
                 right: "set algorithms; those with a shared secret begin with HS")
         case .forward:
-            object(of: FieldGroup(name, type, make: { name, _ in name }), .forward) { name, terms in
-                AuthProvider(name: name, .forward(terms))
+            object(of: FieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
+                AuthProvider(name: name, .forward(settings))
             }
         }
     }
@@ -61,9 +61,9 @@ extension Schema where Value == AuthProvider {
 extension AuthProvider {
     /// As far as the keys are in the file.
     fileprivate var hasKeysForItsAlgorithms: Bool {
-        guard case .token(let terms) = kind, case .text(let text) = terms.keys,
+        guard case .token(let settings) = kind, case .text(let text) = settings.keys,
             let keys = try? TokenKeys(reading: Array(text.utf8))
         else { return true }
-        return terms.algorithms.contains { algorithm in keys.all.contains { $0.isFor(algorithm) } }
+        return settings.algorithms.contains { algorithm in keys.all.contains { $0.isFor(algorithm) } }
     }
 }

@@ -11,7 +11,8 @@ package enum OwnResponse {
     ///   - type: of the body; empty for an answer without one.
     ///   - isHead: the request was a HEAD, so the body is left out.
     static func write(
-        status: UInt16, type: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool, terms: ReplyTerms,
+        status: UInt16, type: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
+        settings: ReplySettings,
         retryAfterSeconds: Int? = nil, into buffer: UnsafeMutableRawBufferPointer
     ) -> UnsafeRawBufferPointer {
         var output = HeadOutput(UnsafeMutableRawBufferPointer(rebasing: buffer[..<headRoom]))
@@ -26,17 +27,17 @@ package enum OwnResponse {
             output.write("\r\n")
         }
         output.write("Date: ")
-        output.write(terms.date)
+        output.write(settings.date)
         output.write("\r\n")
         if let retryAfterSeconds {
             output.write("Retry-After: ")
             output.write(decimal: UInt64(retryAfterSeconds))
             output.write("\r\n")
         }
-        terms.edits.write(to: &output)
-        if terms.announcesClose {
+        settings.edits.write(to: &output)
+        if settings.announcesClose {
             output.write("Connection: close\r\n")
-        } else if terms.clientVersion == .http10 {
+        } else if settings.clientVersion == .http10 {
             output.write("Connection: keep-alive\r\n")
         }
         if status != 204, status != 304 { HopFields.writeContentLength(UInt64(body.count), to: &output) }

@@ -1,5 +1,5 @@
 /// How a response goes to the client; the exchange knows.
-package struct ReplyTerms: @unchecked Sendable {
+package struct ReplySettings: @unchecked Sendable {
     package var framing: BodyFraming
     package var announcesClose: Bool
     /// The version of the request: HTTP/1.0 clients have to be told that the connection stays.
@@ -27,29 +27,29 @@ package enum ResponseHeadWriter {
     /// Returns the number of bytes written to `buffer`, nil if they do not fit. `source` is the message that was
     /// parsed into `head` and `fields`; it must not overlap `buffer`.
     package static func write(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, terms: ReplyTerms,
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, settings: ReplySettings,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
         var output = HeadOutput(buffer)
         writeStatusLine(head, source, &output)
         if head.isMended {
-            for index in 0..<head.fieldCount where goesOn(fields[index], head, source, fields, terms) {
+            for index in 0..<head.fieldCount where goesOn(fields[index], head, source, fields, settings) {
                 writeAnew(fields[index], source, &output)
             }
         } else {
             ForwardedFields.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
-                goesOn($0, head, source, fields, terms)
+                goesOn($0, head, source, fields, settings)
             }
         }
         if !head.hasDate, !head.traits.isInterim {
             output.write("Date: ")
-            output.write(terms.date)
+            output.write(settings.date)
             output.write("\r\n")
         }
-        if !head.traits.isInterim { terms.edits.write(to: &output) }
+        if !head.traits.isInterim { settings.edits.write(to: &output) }
         output.write(HopFields.via(head.traits.version))
-        writeConnection(head, source, fields, terms, &output)
-        writeFraming(head, terms, &output)
+        writeConnection(head, source, fields, settings, &output)
+        writeFraming(head, settings, &output)
         output.write("\r\n")
         return output.count
     }
@@ -57,7 +57,7 @@ package enum ResponseHeadWriter {
     @inline(__always)
     private static func goesOn(
         _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ terms: ReplyTerms
+        _ settings: ReplySettings
     ) -> Bool {
         switch field.known {
         case .unknown, .date, .host, .expect, .http2Settings, .forwardedFor, .forwardedProto, .forwardedHost,
@@ -65,7 +65,7 @@ package enum ResponseHeadWriter {
             .imitation:
             !head.connectionNamesFields
                 || !ForwardedFields.connectionNames(field.name, source, fields, count: head.fieldCount)
-        case .trailer: terms.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
+        case .trailer: settings.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .keepAlive, .proxyConnection, .dropped:
             false
         }
@@ -97,13 +97,14 @@ package enum ResponseHeadWriter {
     /// Only 101 and 426 speak of upgrades to the client, RFC 9110 section 7.8.
     @inline(__always)
     private static func writeConnection(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ terms: ReplyTerms,
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ settings: ReplySettings,
         _ output: inout HeadOutput
     ) {
         let upgrades = head.traits.status == 101 || head.traits.status == 426
         if upgrades { HopFields.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
         if head.traits.isInterim, !upgrades { return }
-        switch (upgrades, terms.announcesClose, terms.clientVersion) {
+        switch (upgrades, settings.announcesClose, settings.clientVersion) {
         case (true, true, _): output.write("Connection: upgrade, close\r\n")
         case (true, false, _): output.write("Connection: upgrade\r\n")
         case (false, true, _): output.write("Connection: close\r\n")
@@ -115,8 +116,8 @@ package enum ResponseHeadWriter {
     /// A response without a body may still state the length that its body would have (HEAD, 304), but neither a
     /// 1xx nor a 204 may, RFC 9110 section 8.6.
     @inline(__always)
-    private static func writeFraming(_ head: ResponseHead, _ terms: ReplyTerms, _ output: inout HeadOutput) {
-        guard terms.framing == .none else { return HopFields.writeFraming(terms.framing, to: &output) }
+    private static func writeFraming(_ head: ResponseHead, _ settings: ReplySettings, _ output: inout HeadOutput) {
+        guard settings.framing == .none else { return HopFields.writeFraming(settings.framing, to: &output) }
         guard let length = head.contentLength, !head.traits.isInterim, head.traits.status != 204 else { return }
         HopFields.writeContentLength(length, to: &output)
     }

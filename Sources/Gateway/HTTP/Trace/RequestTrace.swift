@@ -32,47 +32,48 @@ package struct RequestTrace {
     /// - Parameter isTrusted: it came from a trusted proxy.
     @inline(__always)
     static func decide(
-        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ terms: TracingTerms,
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ settings: TracingRules,
         isTrusted: Bool, _ random: inout TraceRandom
     ) -> RequestTrace {
-        let identity = identity(head, source, fields, terms, isTrusted, &random)
+        let identity = identity(head, source, fields, settings, isTrusted, &random)
         return RequestTrace(
-            identity: identity, context: context(head, source, fields, terms, isTrusted, identity, &random),
-            field: identity == .untouched ? nil : terms.field, addsVia: terms.addsVia)
+            identity: identity, context: context(head, source, fields, settings, isTrusted, identity, &random),
+            field: identity == .untouched ? nil : settings.field, addsVia: settings.addsVia)
     }
 
     @inline(__always)
     private static func identity(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ terms: TracingTerms,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
         _ isTrusted: Bool, _ random: inout TraceRandom
     ) -> Identity {
-        switch terms.requestID {
+        switch settings.requestID {
         case .off: return .untouched
         case .create where !isTrusted: break
         case .create, .keep:
-            if let given = terms.field.given(in: head, source, fields) { return .kept(given) }
+            if let given = settings.field.given(in: head, source, fields) { return .kept(given) }
         }
         return .made(random.number())
     }
 
     @inline(__always)
     private static func context(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ terms: TracingTerms,
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
         _ isTrusted: Bool, _ identity: Identity, _ random: inout TraceRandom
     ) -> Context {
         let believes: Bool
-        switch terms.traceparent {
+        switch settings.traceparent {
         case .pass, .create: believes = true
         case .restart: believes = isTrusted
         }
         if believes, head.hasTraceFields, let trace = TraceParent.find(head, source, fields) { return .passed(trace) }
-        switch terms.traceparent {
+        switch settings.traceparent {
         case .pass: return .none
         case .create, .restart:
             var number = TraceNumber(high: 0, low: 0)
             // One number finds the request in all logs.
             if case .made(let made) = identity { number = made } else { number = random.number() }
-            return .made(trace: number, span: random.span(), isSampled: random.draws(percent: terms.sampledPercent))
+            return .made(trace: number, span: random.span(), isSampled: random.draws(percent: settings.sampledPercent))
         }
     }
 

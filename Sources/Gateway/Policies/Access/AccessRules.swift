@@ -46,11 +46,11 @@ struct AccessRules {
         for provider in own {
             switch provider.kind {
             case .key(let header): headers.append(header)
-            case .token(let terms): told += terms.headers.map(\.name)
-            case .forward(let terms):
-                told += terms.copyHeaders
+            case .token(let settings): told += settings.headers.map(\.name)
+            case .forward(let settings):
+                told += settings.copyHeaders
                 forward = memory.copy(
-                    ForwardRules(terms, name: provider.name, target: forwardTarget, in: memory))
+                    ForwardRules(settings, name: provider.name, target: forwardTarget, in: memory))
             }
         }
         self.forward = forward

@@ -38,7 +38,7 @@ package struct CacheOwners {
     struct Node {
         var id: UInt64
         var isOwn: Bool
-        /// Whose requests its connections are for: see `ListenerTerms.name`.
+        /// Whose requests its connections are for: see `ListenerSettings.name`.
         var listener: UInt64
         var backend: BackendSlot
         /// How a connection to it begins.

@@ -72,8 +72,8 @@ struct CacheRules {
     }
 
     /// By which answers are kept.
-    var terms: KeepingTerms {
-        KeepingTerms(
+    var settings: KeepingSettings {
+        KeepingSettings(
             objectBytes: objectBytes, standardLifetime: standardLifetime, headers: headers.map { Array($0) })
     }
 

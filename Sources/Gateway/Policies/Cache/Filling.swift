@@ -63,16 +63,17 @@ package final class Filling: @unchecked Sendable {
     ///   - oldest: the age from which on it is no news.
     ///   - keepsLength: the content is kept as it comes.
     func take(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, by terms: KeepingTerms,
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        by settings: KeepingSettings,
         _ compression: CompressionEffect = .none, at seconds: Int64, oldest: Int64 = .max, keepsLength: Bool = true
     ) -> Bool {
         let length = Int(clamping: head.contentLength ?? 0)
         let lifetime = AnswerLifetime.of(
-            head, source, fields, isPersonal: isPersonal, standard: terms.standardLifetime, now: seconds)
-        guard let lifetime, lifetime.initialAge <= oldest, length <= terms.objectBytes,
+            head, source, fields, isPersonal: isPersonal, standard: settings.standardLifetime, now: seconds)
+        guard let lifetime, lifetime.initialAge <= oldest, length <= settings.objectBytes,
             head.byteCount <= Self.longestHead, head.fieldCount + StoredAnswer.addedFields <= HeadLimits.maximumFields
         else { return false }
-        let names = StoredHead.selectingNames(terms.headers, head, source, fields)
+        let names = StoredHead.selectingNames(settings.headers, head, source, fields)
         // The backend may or may not have read `X_Tenant` as `X-Tenant`, so nobody knows whom the answer is for.
         let isAmbiguous = request.withUnsafeBytes { head in
             names.contains { SelectingField.isImitated($0, inHead: head) }
@@ -103,7 +104,7 @@ package final class Filling: @unchecked Sendable {
 }
 
 /// What a route keeps.
-struct KeepingTerms {
+struct KeepingSettings {
     var objectBytes: Int
     /// For which answers are fresh that do not say, in seconds.
     var standardLifetime: Int64

@@ -18,7 +18,7 @@ package struct LimitAgent {
 
     /// What the owner was asked, and who waits for the answer.
     private struct Asked {
-        var terms: LimitTerms
+        var settings: LimitSettings
         var waiters: [PausedRequest]
         /// Of the waiters, those of whom the owner knows.
         var told = 0
@@ -123,7 +123,7 @@ package struct LimitAgent {
         asked = [:]
         questions = []
         for (key, asked) in waiting {
-            for waiter in asked.waiters { ask(LimitAsk(key: key, terms: asked.terms, waiter: waiter), at: now) }
+            for waiter in asked.waiters { ask(LimitAsk(key: key, settings: asked.settings, waiter: waiter), at: now) }
         }
     }
 
@@ -156,14 +156,14 @@ package struct LimitAgent {
         if asked[ask.key]?.waiters.append(ask.waiter) != nil { return }
         // Others may have got a lease since this one asked.
         var isNews = false
-        let decision = counts.take(ask.key, ask.terms, at: now, isNews: &isNews)
+        let decision = counts.take(ask.key, ask.settings, at: now, isNews: &isNews)
         if decision != .unknown { return outputs.append(.decided(ask.waiter, decision)) }
-        asked[ask.key] = Asked(terms: ask.terms, waiters: [ask.waiter], since: now)
+        asked[ask.key] = Asked(settings: ask.settings, waiters: [ask.waiter], since: now)
     }
 
     private mutating func decide(_ ask: LimitAsk, at now: Instant) {
         var isNews = false
-        outputs.append(.decided(ask.waiter, counts.take(ask.key, ask.terms, at: now, isNews: &isNews)))
+        outputs.append(.decided(ask.waiter, counts.take(ask.key, ask.settings, at: now, isNews: &isNews)))
         if isNews { noteChange(at: now) }
     }
 
@@ -215,7 +215,7 @@ package struct LimitAgent {
             late = []
         }
         let lease = LimitPart.Lease(
-            terms: question.terms, rest: answer.lent - UInt32(admitted), used: UInt32(admitted),
+            settings: question.settings, rest: answer.lent - UInt32(admitted), used: UInt32(admitted),
             end: question.since + Self.lease,
             refusedUntil: now + answer.refused)
         counts.withPart(of: answer.key) { $0.keep(lease, of: answer.key) }
@@ -254,7 +254,7 @@ package struct LimitAgent {
             for waiter in question.waiters {
                 let decision = counts.withPart(of: key) { part in
                     var isNews = false
-                    return part.takeUnasked(key, question.terms, at: now, isNews: &isNews)
+                    return part.takeUnasked(key, question.settings, at: now, isNews: &isNews)
                 }
                 outputs.append(.decided(waiter, decision))
             }
@@ -270,8 +270,8 @@ package struct LimitAgent {
             let used = former?.used ?? 0
             questions.append(
                 LimitQuestion(
-                    key: key, terms: question.terms, waiting: UInt32(question.waiters.count),
-                    wanted: isUsedUp ? used &* 2 : used, returned: min(former?.rest ?? 0, question.terms.burst)))
+                    key: key, settings: question.settings, waiting: UInt32(question.waiters.count),
+                    wanted: isUsedUp ? used &* 2 : used, returned: min(former?.rest ?? 0, question.settings.burst)))
         }
         for part in questions.inParts(of: LimitNote.limit) { outputs.append(.send(.questions(part), to: owner)) }
         questions = []

@@ -37,7 +37,7 @@ package enum LimitStanding: UInt8, Hashable, Sendable {
 /// What a node asks of the one that owns the counts.
 package struct LimitQuestion: Hashable, Sendable {
     package var key: UInt64
-    package var terms: LimitTerms
+    package var settings: LimitSettings
     /// Requests that wait for the answer.
     package var waiting: UInt32
     /// As many as will be asked for soon, as far as the last ones tell.
@@ -45,9 +45,9 @@ package struct LimitQuestion: Hashable, Sendable {
     /// What it was lent before, and did not use.
     package var returned: UInt32
 
-    package init(key: UInt64, terms: LimitTerms, waiting: UInt32, wanted: UInt32, returned: UInt32) {
+    package init(key: UInt64, settings: LimitSettings, waiting: UInt32, wanted: UInt32, returned: UInt32) {
         self.key = key
-        self.terms = terms
+        self.settings = settings
         self.waiting = waiting
         self.wanted = wanted
         self.returned = returned
@@ -154,9 +154,9 @@ extension LimitQuestion: BinaryCodable {
         let burst = try reader.read(UInt32.self)
         let (span, overflow) = interval.count.multipliedReportingOverflow(by: UInt64(burst))
         guard span > 0, !overflow, span <= Nanoseconds.longestRest.count else {
-            throw .invalid(what: "terms of a limit", offset: reader.offset)
+            throw .invalid(what: "settings of a limit", offset: reader.offset)
         }
-        terms = LimitTerms(interval: interval, burst: burst)
+        settings = LimitSettings(interval: interval, burst: burst)
         waiting = try reader.read()
         wanted = try reader.read()
         returned = try reader.read()
@@ -165,8 +165,8 @@ extension LimitQuestion: BinaryCodable {
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(key)
-        writer.write(terms.interval.count)
-        writer.write(terms.burst)
+        writer.write(settings.interval.count)
+        writer.write(settings.burst)
         writer.write(waiting)
         writer.write(wanted)
         writer.write(returned)

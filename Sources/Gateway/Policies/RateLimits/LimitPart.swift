@@ -14,7 +14,7 @@ package enum LimitMode: Hashable, Sendable {
 package struct LimitPart: ~Copyable, Sendable {
     /// What the owner of the counts has lent to this node, or said of a key that has nothing left.
     struct Lease: Sendable {
-        var terms: LimitTerms
+        var settings: LimitSettings
         var rest: UInt32
         var used: UInt32 = 0
         var end: Instant
@@ -28,7 +28,7 @@ package struct LimitPart: ~Copyable, Sendable {
 
         /// Gives back what is left.
         func returned(_ key: UInt64) -> LimitQuestion {
-            LimitQuestion(key: key, terms: terms, waiting: 0, wanted: 0, returned: min(rest, terms.burst))
+            LimitQuestion(key: key, settings: settings, waiting: 0, wanted: 0, returned: min(rest, settings.burst))
         }
     }
 
@@ -54,23 +54,23 @@ package struct LimitPart: ~Copyable, Sendable {
 
     /// - Parameter isNews: other nodes are to be told of a key for the first time since `takeUses`.
     package mutating func take(
-        _ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool
+        _ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool
     ) -> LimitDecision {
         if case .lent = mode { return takeLent(key, at: now) }
-        return takeUnasked(key, terms, at: now, isNews: &isNews)
+        return takeUnasked(key, settings, at: now, isNews: &isNews)
     }
 
     /// The same without the owner of the counts.
     mutating func takeUnasked(
-        _ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool
+        _ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool
     ) -> LimitDecision {
         // Without a place the key has used nothing that would be worth one.
         guard let entry = table.findOrMake(key, at: now) else { return .admitted }
         let begin = max(entry.pointee.fullAt, now)
-        let wait = (begin + terms.interval * weight) - (now + terms.span)
+        let wait = (begin + settings.interval * weight) - (now + settings.span)
         // A part is at least one request.
         guard wait == .zero || begin == now else { return .refused(wait) }
-        isNews = charge(entry, terms.interval, from: begin)
+        isNews = charge(entry, settings.interval, from: begin)
         return .admitted
     }
 
@@ -97,11 +97,11 @@ package struct LimitPart: ~Copyable, Sendable {
     }
 
     /// A request that was admitted is refused for another reason.
-    package mutating func giveBack(_ key: UInt64, _ terms: LimitTerms, count: UInt32 = 1) {
+    package mutating func giveBack(_ key: UInt64, _ settings: LimitSettings, count: UInt32 = 1) {
         if case .lent = mode {
             leases[key]?.rest += count
         } else if let entry = table.find(key) {
-            let time = terms.interval * UInt64(count)
+            let time = settings.interval * UInt64(count)
             let untold = min(entry.pointee.untold, time)
             entry.pointee.fullAt = entry.pointee.fullAt - (untold * weight + (time - untold))
             entry.pointee.untold = entry.pointee.untold - untold
@@ -190,19 +190,19 @@ package struct LimitPart: ~Copyable, Sendable {
 
     /// Lends some requests to another node, of those that the key has left.
     mutating func lend(_ question: LimitQuestion, at now: Instant) -> LimitAnswer {
-        let terms = question.terms
-        if question.returned > 0 { giveBack(question.key, terms, count: question.returned) }
+        let settings = question.settings
+        if question.returned > 0 { giveBack(question.key, settings, count: question.returned) }
         guard question.waiting > 0, let entry = table.findOrMake(question.key, at: now) else {
             return LimitAnswer(key: question.key, lent: question.waiting, refused: .zero)
         }
         var begin = max(entry.pointee.fullAt, now)
-        var lent = min(terms.rest(until: begin, at: now), question.waiting)
+        var lent = min(settings.rest(until: begin, at: now), question.waiting)
         // What is used later counts as of then, or a burst could come on top of it. What lies at a node unused is missed by others.
         let end = max(begin, now + LimitAgent.lease)
-        let more = min(question.wanted, terms.rest(until: end, at: now) / 8)
+        let more = min(question.wanted, settings.rest(until: end, at: now) / 8)
         if more > question.waiting { (lent, begin) = (more, end) }
-        if lent > 0 { _ = charge(entry, terms.interval * UInt64(lent), from: begin) }
-        let wait = lent < question.waiting ? (entry.pointee.fullAt + terms.interval) - (now + terms.span) : .zero
+        if lent > 0 { _ = charge(entry, settings.interval * UInt64(lent), from: begin) }
+        let wait = lent < question.waiting ? (entry.pointee.fullAt + settings.interval) - (now + settings.span) : .zero
         return LimitAnswer(key: question.key, lent: lent, refused: wait)
     }
 

@@ -36,7 +36,7 @@ struct LimitRule {
     /// Keeps equal subjects of two limits apart.
     private let seed: UInt64
     /// Nil: only those under way are counted.
-    let terms: LimitTerms?
+    let settings: LimitSettings?
     /// 0: any number.
     let concurrent: UInt32
     let isDryRun: Bool
@@ -57,7 +57,7 @@ struct LimitRule {
         // A count is a time of at most that which a burst takes to come back. With a shorter one it would be a debt.
         let refill = limit.rate.map { $0.span.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
         seed = StableHash.hash("\(limit.name) \(limit.subject) \(refill)")
-        terms = limit.rate.map { LimitTerms($0) }
+        settings = limit.rate.map { LimitSettings($0) }
         concurrent = UInt32(limit.concurrent ?? 0)
         isDryRun = limit.isDryRun
         refused = counted.tally.refused

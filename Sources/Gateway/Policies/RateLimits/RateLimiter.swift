@@ -48,12 +48,12 @@ package final class RateLimiter: Sendable {
 /// A request that waits for the owner of the counts.
 package struct LimitAsk: Sendable {
     package var key: UInt64
-    package var terms: LimitTerms
+    package var settings: LimitSettings
     package var waiter: PausedRequest
 
-    package init(key: UInt64, terms: LimitTerms, waiter: PausedRequest) {
+    package init(key: UInt64, settings: LimitSettings, waiter: PausedRequest) {
         self.key = key
-        self.terms = terms
+        self.settings = settings
         self.waiter = waiter
     }
 }
@@ -94,10 +94,10 @@ package struct LimitCounts: @unchecked Sendable {
 
     /// - Parameter isNews: the agent has to know that there are changes to take.
     @inline(__always)
-    package func take(_ key: UInt64, _ terms: LimitTerms, at now: Instant, isNews: inout Bool) -> LimitDecision {
+    package func take(_ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool) -> LimitDecision {
         let (decision, isChanged) = part(of: key).pointee.withLock { part in
             var isChanged = false
-            let decision = part.take(key, terms, at: now, isNews: &isChanged)
+            let decision = part.take(key, settings, at: now, isNews: &isChanged)
             return (decision, isChanged)
         }
         isNews = isChanged && noteNews()
@@ -110,8 +110,8 @@ package struct LimitCounts: @unchecked Sendable {
         return !hasNews.pointee.exchange(true, ordering: .relaxed)
     }
 
-    func giveBack(_ key: UInt64, _ terms: LimitTerms) {
-        part(of: key).pointee.withLock { $0.giveBack(key, terms) }
+    func giveBack(_ key: UInt64, _ settings: LimitSettings) {
+        part(of: key).pointee.withLock { $0.giveBack(key, settings) }
     }
 
     func enter(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {

@@ -63,7 +63,7 @@ struct ClientConnection {
     let listener: ListenerID
     /// Its connection is secured.
     var isSecure = false
-    /// Of the listener's terms when it connected.
+    /// Of the listener's settings when it connected.
     var redirectPort: UInt16 = 0
     var listenerName: UInt64 = 0
     /// Another node could go on with it: it is neither secured nor introduced.

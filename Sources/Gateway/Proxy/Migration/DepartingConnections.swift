@@ -8,7 +8,7 @@ package final class DepartingConnections: Sendable {
     /// Whose clients are meant.
     package let addresses: Set<IPAddress>
     /// All clients are meant, and another process of this machine goes on with them: what can not go along stays.
-    package let areHandedOver: Bool
+    package let areForNewProcess: Bool
     private let sockets = Mutex<[DetachedSocket]>([])
     private let awaited = Atomic(0)
     private let unasked: Atomic<Int>
@@ -16,14 +16,14 @@ package final class DepartingConnections: Sendable {
     /// - Parameter workers: How many are asked what is under way.
     init(addresses: Set<IPAddress>, workers: Int) {
         self.addresses = addresses
-        areHandedOver = false
+        areForNewProcess = false
         unasked = Atomic(workers)
     }
 
     /// Of all clients, to another process of this machine.
     package init() {
         addresses = []
-        areHandedOver = true
+        areForNewProcess = true
         unasked = Atomic(0)
     }
 

@@ -5,9 +5,9 @@ struct AdoptedTable {
     let table: Unmanaged<RoutingTable>
     let targets: UnsafeBufferPointer<UpstreamTable>
     let plans: UnsafeBufferPointer<RoutePlan>
-    let clients: ClientTerms
+    let clients: ClientRules
     let consumers: ConsumerIndex
-    let tracing: TracingTerms
+    let tracing: TracingRules
     let owners: CacheOwners
     let generation: UInt64
     var users = 0

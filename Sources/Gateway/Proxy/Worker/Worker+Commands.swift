@@ -7,8 +7,8 @@ extension Worker where E: ~Copyable {
         for command in handle.mailbox.drain() {
             switch command {
             case .publish(let table): adopt(table)
-            case .addListener(let listener, let descriptor, let terms): addListener(listener, descriptor, terms)
-            case .setTerms(let listener, let terms): listeners.setTerms(listener, terms)
+            case .addListener(let listener, let descriptor, let settings): addListener(listener, descriptor, settings)
+            case .setSettings(let listener, let settings): listeners.setSettings(listener, settings)
             case .removeListener(let listener): abandon(listener)
             case .finishListener(let listener): if listeners.contains(listener) { engine.finishAccepting(on: listener) }
             case .retire(let addresses, let endsIdle): retire(addresses, endsIdle: endsIdle)
@@ -17,7 +17,7 @@ extension Worker where E: ~Copyable {
             case .depart(let departing): depart(departing)
             case .stayed: stayed()
             case .takeIn(let connections): takeIn(connections)
-            case .handOver(let departing, let deadline): handOver(departing, until: deadline)
+            case .leaveToNewProcess(let departing, let deadline): leaveToNewProcess(departing, until: deadline)
             case .abandon(let addresses): abandon(addresses)
             case .drain(let deadline): drain(until: deadline)
             case .serve(let waiter, let upstream): serveWaiting(waiter, upstream)
@@ -72,9 +72,9 @@ extension Worker where E: ~Copyable {
 
     // Listeners.
 
-    private mutating func addListener(_ listener: ListenerID, _ descriptor: Int32, _ terms: ListenerTerms) {
+    private mutating func addListener(_ listener: ListenerID, _ descriptor: Int32, _ settings: ListenerSettings) {
         listeners.add(listener, descriptor: descriptor)
-        listeners.setTerms(listener, terms)
+        listeners.setSettings(listener, settings)
         do {
             try engine.accept(on: listener, descriptor: descriptor)
         } catch {
@@ -106,11 +106,11 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func accepted(_ descriptor: Int32, on listener: ListenerID, from peer: SocketAddress) {
-        let terms = listeners.terms(listener)
-        if isDeparting, terms.arePortable, leavesAtOnce(descriptor) { return }
-        if !terms.believe(peer.ip) { return refuseIntroduction(.untrustedSource, descriptor, from: peer) }
-        guard let slot = enter(descriptor, by: terms, on: listener, from: peer) else { return }
-        if terms.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitIntroduction(slot) }
+        let settings = listeners.settings(listener)
+        if isDeparting, settings.arePortable, leavesAtOnce(descriptor) { return }
+        if !settings.believe(peer.ip) { return refuseIntroduction(.untrustedSource, descriptor, from: peer) }
+        guard let slot = enter(descriptor, by: settings, on: listener, from: peer) else { return }
+        if settings.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitIntroduction(slot) }
     }
 
     mutating func awaitFirstRequest(_ slot: Slot) {
@@ -119,25 +119,25 @@ extension Worker where E: ~Copyable {
         let isProxy = tables.current.pointee.clients.trustedField(of: clients[slot].pointee.peer.ip) != nil
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
-        if listeners.terms(clients[slot].pointee.listener).takesHTTP2 { clients[slot].pointee.state = .greeting }
+        if listeners.settings(clients[slot].pointee.listener).takesHTTP2 { clients[slot].pointee.state = .greeting }
         engine.receive(slot, limit: Scratch.headCapacity)
     }
 
     /// Gives a client's connection a slot; nil when it has none, and was refused.
     mutating func enter(
-        _ descriptor: Int32, by terms: ListenerTerms, on listener: ListenerID, from peer: SocketAddress
+        _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress
     ) -> Slot? {
         guard admission.enter() else {
             refuse(descriptor)
             return nil
         }
         var client = ClientConnection(peer: peer, listener: listener)
-        client.isSecure = terms.server != nil
-        client.redirectPort = terms.redirectPort
-        client.listenerName = terms.name
-        client.isPortable = terms.arePortable
+        client.isSecure = settings.server != nil
+        client.redirectPort = settings.redirectPort
+        client.listenerName = settings.name
+        client.isPortable = settings.arePortable
         // A proxy's connection counts for the client that it names.
-        if !terms.proxies.isEmpty {
+        if !settings.proxies.isEmpty {
             client.state = .introducing
         } else if !countPeer(of: &client) {
             admission.leave()
@@ -158,7 +158,7 @@ extension Worker where E: ~Copyable {
             counters.pointee.connectionsRefused.increase()
             return nil
         }
-        if let server = terms.server, terms.proxies.isEmpty { engine.secure(slot, with: server, peer: peer) }
+        if let server = settings.server, settings.proxies.isEmpty { engine.secure(slot, with: server, peer: peer) }
         counters.pointee.connectionsAccepted.increase()
         counters.pointee.clientConnections.change(by: 1)
         return slot
@@ -173,9 +173,9 @@ extension Worker where E: ~Copyable {
     /// Counts the connection for its peer's address; false when that has as many as it may. A trusted proxy's connection
     /// counts for none of its clients; its requests do.
     func countPeer(of client: inout ClientConnection) -> Bool {
-        let terms = tables.current.pointee.clients
-        if terms.trustedField(of: client.peer.ip) != nil { return true }
-        client.isPeerCounted = admission.enter(from: client.peer.ip, limit: terms.connectionsPerAddress)
+        let settings = tables.current.pointee.clients
+        if settings.trustedField(of: client.peer.ip) != nil { return true }
+        client.isPeerCounted = admission.enter(from: client.peer.ip, limit: settings.connectionsPerAddress)
         return client.isPeerCounted
     }
 

@@ -6,9 +6,9 @@ enum WorkerCommand: Sendable {
     /// Route new requests by this table.
     case publish(RoutingTable)
     /// Accept on a listening socket, which becomes the worker's.
-    case addListener(ListenerID, descriptor: Int32, ListenerTerms)
+    case addListener(ListenerID, descriptor: Int32, ListenerSettings)
     /// Serve clients that connect from now on in another way.
-    case setTerms(ListenerID, ListenerTerms)
+    case setSettings(ListenerID, ListenerSettings)
     /// Close the listening socket; connections that wait in its queue are reset.
     case removeListener(ListenerID)
     /// Accept what waits and then close the listening socket.
@@ -31,7 +31,7 @@ enum WorkerCommand: Sendable {
     /// Go on with open connections.
     case takeIn([ArrivingConnection])
     /// Leave listeners and clients to another process of this machine; what it can not take may go on until the deadline.
-    case handOver(DepartingConnections, until: Instant)
+    case leaveToNewProcess(DepartingConnections, until: Instant)
     /// Drop all connections to these addresses without a word: another node has gone on with them.
     case abandon(Set<IPAddress>)
     /// Stop accepting, close idle connections, let requests finish, and end the thread when none is left or at the

@@ -60,7 +60,7 @@ struct Explanation {
     private mutating func take(
         _ request: SampleRequest, _ route: Route, path: String, usable: (String) -> [String]
     ) {
-        let clients = ClientTerms(configuration.clients)
+        let clients = ClientRules(configuration.clients)
         let room = UnsafeMutableRawBufferPointer.allocate(byteCount: 2 * Self.room, alignment: 16)
         defer {
             clients.deallocate()
@@ -124,10 +124,10 @@ struct Explanation {
         let (head, source) = (request.head, request.bytes)
         if let shown = access.token(in: head, source, request.fields), let token = SignedToken(shown.text) {
             for provider in configuration.authProviders {
-                guard case .token(let terms) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
+                guard case .token(let settings) = provider.kind, route.behavior.auth.contains(.provider(provider.name))
                 else { continue }
                 do throws(TokenObjection) {
-                    let identity = try terms.identity(of: token.claims, by: provider.name, at: .now())
+                    let identity = try settings.identity(of: token.claims, by: provider.name, at: .now())
                     request.fields.drop(shown.field)
                     note("authentication", "if its signature is right, the token of \(identity.name)")
                     return admit(memory.copy(KnownConsumer(identity, in: memory)), access)
@@ -174,8 +174,8 @@ struct Explanation {
     private mutating func note(_ limit: RateLimit) {
         let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.span)), \($0.burst) at once" }
         let concurrent = limit.concurrent.map { "\($0) concurrent requests per node" }
-        let terms = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
-        note("rate limit", "\(limit.name): \(terms), by \(limit.subject)\(limit.isDryRun ? " (dry run)" : "")")
+        let settings = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
+        note("rate limit", "\(limit.name): \(settings), by \(limit.subject)\(limit.isDryRun ? " (dry run)" : "")")
     }
 
     private mutating func answersPreflight(_ request: SampleRequest, _ cors: CORSRules) -> Bool {

@@ -9,7 +9,7 @@ final class ListenerSecurity {
     private typealias KeyPair = TLSServerSettings.KeyPair
 
     private let node: NodeConfiguration
-    private let publish: (ListenerTermsPlan) -> Void
+    private let publish: (ListenerSettingsPlan) -> Void
     private let tickets = TicketKeys()
     private var keyring = TicketKeyring()
     private var listeners: [Listener] = []
@@ -26,9 +26,9 @@ final class ListenerSecurity {
     /// By the listener's name; none for those that can not be secured.
     private var secured: [String: SecuredListener] = [:]
     /// How listeners are served now.
-    private(set) var plan = ListenerTermsPlan()
+    private(set) var plan = ListenerSettingsPlan()
 
-    init(node: NodeConfiguration, publish: @escaping (ListenerTermsPlan) -> Void) {
+    init(node: NodeConfiguration, publish: @escaping (ListenerSettingsPlan) -> Void) {
         self.node = node
         self.publish = publish
     }
@@ -90,28 +90,28 @@ final class ListenerSecurity {
         publish(plan)
     }
 
-    private func makePlan() -> ListenerTermsPlan {
+    private func makePlan() -> ListenerSettingsPlan {
         let ports = Dictionary(uniqueKeysWithValues: listeners.map { ($0.name, $0.port) })
-        var plan = ListenerTermsPlan()
+        var plan = ListenerSettingsPlan()
         for listener in listeners {
-            let terms = terms(of: listener, ports)
-            plan.set(terms, port: listener.port)
-            if let own = node.listen[listener.name] { plan.set(terms, at: own) }
+            let settings = settings(of: listener, ports)
+            plan.set(settings, port: listener.port)
+            if let own = node.listen[listener.name] { plan.set(settings, at: own) }
         }
         return plan
     }
 
-    private func terms(of listener: Listener, _ ports: [String: UInt16]) -> ListenerTerms? {
+    private func settings(of listener: Listener, _ ports: [String: UInt16]) -> ListenerSettings? {
         if let target = listener.redirectTo {
-            return ListenerTerms(
+            return ListenerSettings(
                 name: listener.name, redirectPort: ports[target] ?? 0, proxies: listener.proxies)
         }
         guard let tls = listener.tls else {
-            return ListenerTerms(
+            return ListenerSettings(
                 name: listener.name, proxies: listener.proxies, takesHTTP2: listener.speaksHTTP2)
         }
         guard let server = secured[listener.name]?.server else { return nil }
-        return ListenerTerms(
+        return ListenerSettings(
             name: listener.name, server: server, addedFields: tls.strictTransport?.line ?? "", proxies: listener.proxies
         )
     }

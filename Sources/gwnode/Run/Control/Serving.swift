@@ -23,7 +23,7 @@ final class Serving: Sendable {
         /// Of the certificates in force.
         var certificateEnds: [CertificateEnd] = []
         /// How listeners are served.
-        var terms = ListenerTermsPlan()
+        var settings = ListenerSettingsPlan()
         /// Of this node's own checks.
         var verdicts: [BackendKey: HealthVerdict] = [:]
         var registry: RuntimeRegistry

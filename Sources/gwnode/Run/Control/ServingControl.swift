@@ -76,8 +76,8 @@ final class ServingControl {
         self.configureVirtualIP = configureVirtualIP
         self.adopted = adopted
         security = ListenerSecurity(node: node) { [workers, serving] plan in
-            workers.setTerms(plan)
-            serving.withState { $0.terms = plan }
+            workers.setSettings(plan)
+            serving.withState { $0.settings = plan }
         }
         certificates = CertificateWatch(node, serving)
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
@@ -295,7 +295,7 @@ final class ServingControl {
 
     /// What can not be secured as it has to be does not go on as it was before.
     private func closeUnsecured() {
-        for (endpoint, id) in openListeners where security.plan.terms(at: endpoint.address) == nil {
+        for (endpoint, id) in openListeners where security.plan.settings(at: endpoint.address) == nil {
             workers.removeListener(id)
             openListeners[endpoint] = nil
             open(endpoint)

@@ -36,8 +36,8 @@ extension GatewayNode {
         let lent = Set(raft.borrowed?.rights.map(IPAddress.init) ?? [])
         if raft.role != .leader { missing = missing.filter { !virtual.subtracting(lent).contains($0.ip) } }
         if Instant.now() >= patience {
-            let terms = serving.withState { $0.terms }
-            missing = missing.filter { terms.terms(at: $0) != nil }
+            let settings = serving.withState { $0.settings }
+            missing = missing.filter { settings.settings(at: $0) != nil }
         }
         return missing.isEmpty
     }

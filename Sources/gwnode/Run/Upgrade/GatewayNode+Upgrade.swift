@@ -71,7 +71,7 @@ extension GatewayNode {
                     UpgradeDocument(
                         from: gwnodeVersion, to: version, pid: run.newProcessID ?? 0,
                         pauseMilliseconds: run.pause?.milliseconds ?? 0,
-                        connectionsHandedOver: run.connectionsHandedOver,
+                        connectionsHandedOver: run.connectionsPassedOn,
                         connectionsLeft: Int(workers.statistics.clientConnections))))
             leave(run)
         }
@@ -93,12 +93,12 @@ extension GatewayNode {
 
     /// Serves what could not go along until it ends.
     private func leave(_ run: UpgradeRun) {
-        if let pid = run.newProcessID { ServiceManager().handOver(to: pid) }
+        if let pid = run.newProcessID { ServiceManager().nameMainProcess(pid) }
         // What is left here ends soon, or is a stream that asks for no backend any more.
         prober.stop()
         // The answer to whoever asked for the upgrade has to get out, however soon this process has nothing left to do.
         let earliestEnd = Instant.now() + .seconds(1)
-        run.handOverTheRest()
+        run.passOnTheRest()
         while Instant.now() < earliestEnd { _ = poll(nil, 0, 10) }
         end(.done)
     }

@@ -30,7 +30,7 @@ final class UpgradeRun {
     private var leaseEnd = Instant.distantFuture
     private var suspendedAt: Instant?
     private(set) var pause: Nanoseconds?
-    private(set) var connectionsHandedOver = 0
+    private(set) var connectionsPassedOn = 0
 
     init(_ node: GatewayNode, program: String) {
         self.node = node
@@ -61,7 +61,7 @@ final class UpgradeRun {
     }
 
     /// Hands connections over as they come to rest; returns when all have ended or gone.
-    func handOverTheRest() {
+    func passOnTheRest() {
         let began = Instant.now()
         while !node.workers.haveEnded {
             carry()
@@ -113,7 +113,7 @@ final class UpgradeRun {
             guard let newProcess, let suspended, suspended.give(to: newProcess, continuing: continuing) else {
                 return events.append(.ended)
             }
-        case .handOver: handOver()
+        case .leaveToNewProcess: leaveToNewProcess()
         case .kill:
             guard let newProcess else { return }
             if !newProcess.kill() { events = [.broken("cannot stop the new process \(newProcess.pid ?? 0)")] }
@@ -174,11 +174,11 @@ final class UpgradeRun {
         node.workers.removeListeners(on: addresses)
     }
 
-    private func handOver() {
+    private func leaveToNewProcess() {
         guard departing == nil else { return }
         let departing = DepartingConnections()
         self.departing = departing
-        node.workers.handOver(departing, until: .now() + node.configuration.upgradeTimeout)
+        node.workers.leaveToNewProcess(departing, until: .now() + node.configuration.upgradeTimeout)
     }
 
     private func carry() {
@@ -198,7 +198,7 @@ final class UpgradeRun {
                 return
             }
             for socket in batch { close(socket.descriptor) }
-            connectionsHandedOver += batch.count
+            connectionsPassedOn += batch.count
             resting.removeFirst(batch.count)
         }
     }

@@ -20,27 +20,27 @@ import Testing
             { name: 'sso', type: 'forward', upstream: 'a', path: '/verify', copyHeaders: ['X-User'],
               signIn: '/oauth2/start?rd={url}' }
             """, auth: "['sso']")
-        let terms = ForwardTerms(
+        let settings = ForwardSettings(
             upstream: "a", path: "/verify", copyHeaders: ["X-User"],
             signIn: try RequestText(parsing: "/oauth2/start?rd={url}"))
-        #expect(gateway.authProviders == [AuthProvider(name: "sso", .forward(terms))])
+        #expect(gateway.authProviders == [AuthProvider(name: "sso", .forward(settings))])
     }
 
-    @Test func issuersOfTokensHaveTheirTerms() throws {
+    @Test func issuersOfTokensHaveTheirSettings() throws {
         let gateway = try read(
             """
             { name: 'accounts', type: 'jwt', issuer: 'https://id.example.org', audiences: ['shop'], leeway: '5s',
               keys: 'https://id.example.org/jwks.json', consumerClaim: 'sub', groupsClaim: 'groups',
               claims: { email_verified: true, scope: ['a', 'b'], level: 3 }, claimHeaders: { 'X-Mail': 'email' } }
             """, auth: "['accounts']")
-        let terms = TokenTerms(
+        let settings = TokenSettings(
             issuer: "https://id.example.org", audiences: ["shop"], keys: .url("https://id.example.org/jwks.json"),
             leeway: .seconds(5),
             conditions: [
                 .init(claim: "email_verified", values: ["true"]), .init(claim: "scope", values: ["a", "b"]),
                 .init(claim: "level", values: ["3"]),
             ], headers: [.init(name: "X-Mail", claim: "email")], groupsClaim: "groups")
-        #expect(gateway.authProviders == [AuthProvider(name: "accounts", .token(terms))])
+        #expect(gateway.authProviders == [AuthProvider(name: "accounts", .token(settings))])
         let secret = "keys: '\(TestIssuer().keys)', algorithms: ['HS256']"
         #expect(try read("{ name: 'a', type: 'jwt', \(secret) }").authProviders.count == 1)
         #expect(try read("{ name: 'a', type: 'jwt', keys: '/etc/keys.json' }").authProviders.count == 1)

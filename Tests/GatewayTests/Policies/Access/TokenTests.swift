@@ -35,7 +35,7 @@ import Testing
         }
     }
 
-    private static let terms = TokenTerms(
+    private static let settings = TokenSettings(
         issuer: "joe", audiences: ["shop", "api"], keys: .text(TestIssuer().keys), algorithms: [.hs256, .rs256],
         conditions: [
             .init(claim: "mail.verified", values: ["true"]), .init(claim: "scope", values: ["write", "admin"]),
@@ -47,8 +47,8 @@ import Testing
         "mail": { "address": "anna@example.org", "verified": true }
         """
 
-    private func verdict(_ token: String, _ terms: TokenTerms = terms) -> TokenIssuer.Verdict? {
-        SignedToken(Array(token.utf8)).map { TokenIssuer(name: "accounts", terms).verdict(on: $0, at: .now()) }
+    private func verdict(_ token: String, _ settings: TokenSettings = settings) -> TokenIssuer.Verdict? {
+        SignedToken(Array(token.utf8)).map { TokenIssuer(name: "accounts", settings).verdict(on: $0, at: .now()) }
     }
 
     private func identity(_ verdict: TokenIssuer.Verdict?) -> TokenIdentity? {
@@ -73,17 +73,17 @@ import Testing
         let text = TestIssuer().token(claims)
         #expect(identity(verdict(text)) == nil)
         let token = try #require(SignedToken(Array(text.utf8)))
-        #expect(throws: expected) { try Self.terms.identity(of: token.claims, by: "accounts", at: .now()) }
+        #expect(throws: expected) { try Self.settings.identity(of: token.claims, by: "accounts", at: .now()) }
     }
 
     @Test func tokensOfEntraHaveTheirScopesAndGroups() throws {
-        var terms = Self.terms
-        terms.conditions = [.init(claim: "scp", values: ["write"])]
+        var settings = Self.settings
+        settings.conditions = [.init(claim: "scp", values: ["write"])]
         let groups = (0..<200).map { "\"g\($0)\"" }.joined(separator: ",")
         let claims = """
             "iss": "joe", "sub": "anna", "aud": "api", "scp": "read write", "groups": [\(groups)]
             """
-        let anna = try #require(identity(verdict(TestIssuer().token(claims), terms)))
+        let anna = try #require(identity(verdict(TestIssuer().token(claims), settings)))
         #expect(anna.groups.count == 200)
     }
 
@@ -97,23 +97,23 @@ import Testing
     /// RFC 8725: a token does not choose how it is verified.
     @Test func keysDecideOnTheAlgorithm() throws {
         let vector = try #require(Self.vectors.first { $0[0] == "RFC7515-A.2" })
-        var terms = Self.terms
-        terms.keys = .text(vector[2])
+        var settings = Self.settings
+        settings.keys = .text(vector[2])
         // The public key, as everybody knows it, taken for a secret.
         let impostor = TestIssuer(secret: Array(vector[2].utf8))
         let forged = impostor.sign("{\"alg\": \"HS256\"}", "{\(Self.claims), \"exp\": 1e10}")
-        #expect(identity(verdict(forged, terms)) == nil)
-        terms.keys = .text(impostor.keys)
-        #expect(identity(verdict(forged, terms)) != nil, "it is good where that is the secret")
+        #expect(identity(verdict(forged, settings)) == nil)
+        settings.keys = .text(impostor.keys)
+        #expect(identity(verdict(forged, settings)) != nil, "it is good where that is the secret")
         for algorithm in ["none", "None", "", "hs256", "HS255"] {
             let text = TestIssuer().token(Self.claims, algorithm: algorithm)
             #expect(SignedToken(Array(text.utf8)) == nil)
         }
         // HS256 by the signature, something else by its word; then an algorithm that the operator does not want.
         #expect(identity(verdict(TestIssuer().token(Self.claims, algorithm: "RS256"))) == nil)
-        terms = Self.terms
-        terms.algorithms = .withPublicKeys
-        #expect(identity(verdict(TestIssuer().token(Self.claims), terms)) == nil)
+        settings = Self.settings
+        settings.algorithms = .withPublicKeys
+        #expect(identity(verdict(TestIssuer().token(Self.claims), settings)) == nil)
     }
 
     @Test func whatIsNoTokenIsRefused() {

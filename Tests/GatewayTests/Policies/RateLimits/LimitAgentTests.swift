@@ -53,28 +53,28 @@ import Testing
 
     @Test func aBorrowerForgetsRefusalsSoon() {
         let (limiter, owner, begin) = (RateLimiter(), NodeID(2), Instant(nanoseconds: 1 << 40))
-        let terms = LimitTerms(RateLimit.Rate(requests: 1, span: .seconds(3600)))
+        let settings = LimitSettings(RateLimit.Rate(requests: 1, span: .seconds(3600)))
         var agent = LimitAgent(limiter)
         let sight = LimitAgent.Sight(role: .borrower(of: owner), voters: 3, connected: [owner], openedConnections: 1)
         agent.follow(sight, at: begin)
         let waiter = PausedRequest(worker: 0, request: RequestSlot(0), number: 1)
-        agent.ask(LimitAsk(key: 7, terms: terms, waiter: waiter), at: begin)
+        agent.ask(LimitAsk(key: 7, settings: settings, waiter: waiter), at: begin)
         _ = agent.turn(at: begin)
         agent.received(.answers([LimitAnswer(key: 7, lent: 0, refused: .seconds(3600))]), from: owner, at: begin)
         var isNews = false
         _ = agent.turn(at: begin + .seconds(1))
-        let soon = limiter.counts.take(7, terms, at: begin + .seconds(1), isNews: &isNews)
+        let soon = limiter.counts.take(7, settings, at: begin + .seconds(1), isNews: &isNews)
         _ = agent.turn(at: begin + .seconds(2))
-        let later = limiter.counts.take(7, terms, at: begin + .seconds(2), isNews: &isNews)
+        let later = limiter.counts.take(7, settings, at: begin + .seconds(2), isNews: &isNews)
         #expect(soon == .refused(.seconds(3599)) && later == .unknown)
         withExtendedLifetime(limiter) {}
     }
 
     @Test func notesAreReadAsTheyWereWritten() throws {
-        let terms = LimitTerms(RateLimit.Rate(requests: 10, span: .seconds(1)))
+        let settings = LimitSettings(RateLimit.Rate(requests: 10, span: .seconds(1)))
         let notes: [LimitNote] = [
             .changes([LimitChange(key: 1, rest: .seconds(2))]),
-            .questions([LimitQuestion(key: 2, terms: terms, waiting: 1, wanted: 3, returned: 2)]),
+            .questions([LimitQuestion(key: 2, settings: settings, waiting: 1, wanted: 3, returned: 2)]),
             .answers([LimitAnswer(key: 3, lent: 4, refused: .milliseconds(5))]),
             .uses([LimitUse(key: 4, rest: .seconds(1), used: .milliseconds(6))]), .standing(.borrowerOfReceiver),
         ]

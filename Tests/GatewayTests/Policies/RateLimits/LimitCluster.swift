@@ -37,7 +37,7 @@ struct LimitCluster {
     private static let step = Nanoseconds.microseconds(200)
 
     private let rate: RateLimit.Rate
-    private let terms: LimitTerms
+    private let settings: LimitSettings
     private var random: RandomSource
     private var now = Instant(nanoseconds: 1 << 40)
     private var nodes = (0..<3).map { _ in Node() }
@@ -58,7 +58,7 @@ struct LimitCluster {
 
     init(seed: UInt64, _ rate: RateLimit.Rate) {
         self.rate = rate
-        terms = LimitTerms(rate)
+        settings = LimitSettings(rate)
         random = RandomSource(seed: seed)
         for node in 0..<3 { see(node, as: node == 0 ? .owner : .borrower(of: NodeID(1)), [0, 1, 2]) }
         changeLoad()
@@ -192,16 +192,16 @@ struct LimitCluster {
 
     private mutating func ask(_ node: Int) {
         let begin = max(idealFullAt, now)
-        if begin + terms.interval <= now + terms.interval * UInt64(rate.burst) {
-            (ideal, idealFullAt) = (ideal + 1, begin + terms.interval)
+        if begin + settings.interval <= now + settings.interval * UInt64(rate.burst) {
+            (ideal, idealFullAt) = (ideal + 1, begin + settings.interval)
         }
         var isNews = false
-        switch nodes[node].limiter.counts.take(Self.key, terms, at: now, isNews: &isNews) {
+        switch nodes[node].limiter.counts.take(Self.key, settings, at: now, isNews: &isNews) {
         case .admitted: admit()
         case .refused: break
         case .unknown:
             let waiter = PausedRequest(worker: node, request: RequestSlot(0), number: 1)
-            nodes[node].agent.ask(LimitAsk(key: Self.key, terms: terms, waiter: waiter), at: now)
+            nodes[node].agent.ask(LimitAsk(key: Self.key, settings: settings, waiter: waiter), at: now)
             waiting += 1
             nodes[node].isAwake = true
         }
@@ -209,7 +209,7 @@ struct LimitCluster {
     }
 
     private mutating func admit() {
-        let passed = Double((now - (admitted.last ?? now)).count) / Double(terms.interval.count)
+        let passed = Double((now - (admitted.last ?? now)).count) / Double(settings.interval.count)
         level = max(level - passed, 0) + 1
         excess = max(excess, level - Double(rate.burst))
         admitted.append(now)

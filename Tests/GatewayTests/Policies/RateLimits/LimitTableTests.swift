@@ -9,9 +9,9 @@ import Testing
 
         init(places: Int = 1 << 15) { part = LimitPart(seed: 1, mostPlaces: places) }
 
-        func take(_ key: UInt64, _ terms: LimitTerms, at now: Instant) -> LimitDecision {
+        func take(_ key: UInt64, _ settings: LimitSettings, at now: Instant) -> LimitDecision {
             var isNews = false
-            return part.take(key, terms, at: now, isNews: &isNews)
+            return part.take(key, settings, at: now, isNews: &isNews)
         }
 
         func change(to mode: LimitMode, at now: Instant) -> [LimitUse] {
@@ -26,29 +26,29 @@ import Testing
 
     @Test func aBurstPassesAndThenOneAtATime() {
         let counts = Counts()
-        let terms = LimitTerms(RateLimit.Rate(requests: 10, span: .seconds(1), burst: 3))
+        let settings = LimitSettings(RateLimit.Rate(requests: 10, span: .seconds(1), burst: 3))
         let begin = Instant(nanoseconds: 1_000_000_000)
-        for _ in 0..<3 { #expect(counts.take(1, terms, at: begin) == .admitted) }
-        #expect(counts.take(1, terms, at: begin) == .refused(.milliseconds(100)))
-        #expect(counts.take(2, terms, at: begin) == .admitted, "another key has its own count")
+        for _ in 0..<3 { #expect(counts.take(1, settings, at: begin) == .admitted) }
+        #expect(counts.take(1, settings, at: begin) == .refused(.milliseconds(100)))
+        #expect(counts.take(2, settings, at: begin) == .admitted, "another key has its own count")
         let next = begin + .milliseconds(100)
-        #expect(counts.take(1, terms, at: next) == .admitted)
-        #expect(counts.take(1, terms, at: next) == .refused(.milliseconds(100)))
-        counts.part.giveBack(1, terms)
-        #expect(counts.take(1, terms, at: next) == .admitted)
+        #expect(counts.take(1, settings, at: next) == .admitted)
+        #expect(counts.take(1, settings, at: next) == .refused(.milliseconds(100)))
+        counts.part.giveBack(1, settings)
+        #expect(counts.take(1, settings, at: next) == .admitted)
         // Without an owner of the counts each of three nodes has a third.
         let later = begin + .seconds(10)
         _ = counts.change(to: .part(of: 3), at: later)
         let admitted = (0..<3000).count {
-            counts.take(1, terms, at: later + .milliseconds(UInt64($0) * 10)) == .admitted
+            counts.take(1, settings, at: later + .milliseconds(UInt64($0) * 10)) == .admitted
         }
         #expect(100...102 ~= admitted, "\(admitted)")
         // What it let through counts once, as soon as somebody owns the counts.
         let end = later + .seconds(40)
-        #expect(counts.take(1, terms, at: end) == .admitted)
+        #expect(counts.take(1, settings, at: end) == .admitted)
         let use = LimitUse(key: 1, rest: .milliseconds(100), used: .milliseconds(100))
         #expect(counts.change(to: .all, at: end).map(\.key) == [use.key])
-        #expect((0..<3).count { _ in counts.take(1, terms, at: end) == .admitted } == 2)
+        #expect((0..<3).count { _ in counts.take(1, settings, at: end) == .admitted } == 2)
     }
 
     /// Against plain buckets in a dictionary, with more keys than stay.
@@ -58,7 +58,7 @@ import Testing
         let counts = Counts(places: 1 << 12)
         let rate = RateLimit.Rate(
             requests: Int(1 + random.below(50)), span: .seconds(1), burst: Int(1 + random.below(5)))
-        let terms = LimitTerms(rate)
+        let settings = LimitSettings(rate)
         var buckets: [UInt64: (level: Double, at: Instant)] = [:]
         var now = Instant(nanoseconds: 1 << 40)
         for _ in 0..<20_000 {
@@ -66,7 +66,7 @@ import Testing
             let key = UInt64(1 + random.below(300))
             let bucket = buckets[key] ?? (Double(rate.burst), now)
             let level = min(bucket.level + (now - bucket.at).seconds * Double(rate.requests), Double(rate.burst))
-            let isAdmitted = counts.take(key, terms, at: now) == .admitted
+            let isAdmitted = counts.take(key, settings, at: now) == .admitted
             // Within the precision of both.
             if abs(level - 1) > 1e-4 { #expect(isAdmitted == (level >= 1), "key \(key), level \(level)") }
             buckets[key] = (isAdmitted ? level - 1 : level, now)
@@ -75,25 +75,25 @@ import Testing
 
     @Test func memoryIsBoundedAndWhoIsBlockedStaysSo() {
         let counts = Counts(places: 1 << 10)
-        let terms = LimitTerms(RateLimit.Rate(requests: 1, span: .seconds(60), burst: 1000))
+        let settings = LimitSettings(RateLimit.Rate(requests: 1, span: .seconds(60), burst: 1000))
         let now = Instant(nanoseconds: 1 << 40)
-        for _ in 0..<1000 { _ = counts.take(7, terms, at: now) }
+        for _ in 0..<1000 { _ = counts.take(7, settings, at: now) }
         for key in 0..<100_000 as Range<UInt64> {
-            #expect(counts.take(1000 + key, terms, at: now + .microseconds(key)) == .admitted)
+            #expect(counts.take(1000 + key, settings, at: now + .microseconds(key)) == .admitted)
         }
         #expect(counts.count < 1 << 10)
-        #expect(counts.take(7, terms, at: now + .seconds(1)) != .admitted)
+        #expect(counts.take(7, settings, at: now + .seconds(1)) != .admitted)
         counts.part.tidy(at: now + .seconds(100_000))
         #expect(counts.count == 0)
     }
 
     @Test func aMillionKeysFitIn64Megabytes() {
         let limiter = RateLimiter()
-        let terms = LimitTerms(RateLimit.Rate(requests: 1, span: .seconds(3600)))
+        let settings = LimitSettings(RateLimit.Rate(requests: 1, span: .seconds(3600)))
         let now = Instant(nanoseconds: 1 << 40)
         var isNews = false
         for key in 1...1_000_000 as ClosedRange<UInt64> {
-            _ = limiter.counts.take(mix(key), terms, at: now, isNews: &isNews)
+            _ = limiter.counts.take(mix(key), settings, at: now, isNews: &isNews)
         }
         #expect(limiter.keyCount == 1_000_000 && limiter.bytes <= 64_000_000, "\(limiter.bytes)")
     }

@@ -2,7 +2,7 @@ import TLS
 
 /// A client and a listener that shake hands without a network.
 final class MemoryHandshake {
-    private let terms: (TLSClient, TLSServer)
+    private let settings: (TLSClient, TLSServer)
     private let wires: (client: TLSWire, server: TLSWire)
     private let client: TLSLink
     private let server: TLSLink
@@ -11,7 +11,7 @@ final class MemoryHandshake {
     private(set) var explanation = ""
 
     init(_ client: TLSClient, _ server: TLSServer, resuming session: TLSClientSession? = nil) throws {
-        terms = (client, server)
+        settings = (client, server)
         wires = (try TLSWire(capacity: 1 << 20), try TLSWire(capacity: 1 << 20))
         guard let near = TLSLink(dialling: "127.0.0.1", as: client, on: wires.client),
             let far = TLSLink(serving: server, on: wires.server)

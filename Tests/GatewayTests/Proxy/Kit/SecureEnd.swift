@@ -10,7 +10,7 @@ final class SecureEnd {
     }
 
     /// A `TLSClient` or a `TLSServer`, which has to outlive the connection.
-    private let terms: AnyObject
+    private let settings: AnyObject
     private let wire: TLSWire
     private let link: TLSLink
     /// OpenSSL wants one thread at a time for each connection.
@@ -26,7 +26,7 @@ final class SecureEnd {
         _ client: TLSClient, resuming session: TLSClientSession? = nil,
         offering protocols: ApplicationProtocol.Offer = .none
     ) throws {
-        terms = client
+        settings = client
         wire = try TLSWire(capacity: 64 << 20)
         guard let link = TLSLink(dialling: "127.0.0.1", as: client, on: wire, offering: protocols) else {
             throw Failure.broken
@@ -37,7 +37,7 @@ final class SecureEnd {
 
     /// The end of a backend.
     init(serving server: TLSServer) throws {
-        terms = server
+        settings = server
         wire = try TLSWire(capacity: 64 << 20)
         guard let link = TLSLink(serving: server, on: wire) else { throw Failure.broken }
         self.link = link

@@ -37,13 +37,13 @@ final class TestGateway {
             isUsable: isUsable)
         pool = try WorkerPool(options, table: table)
         if let secrets {
-            var plan = ListenerTermsPlan()
-            plan.set(try secrets.terms(), port: 0)
-            pool.setTerms(plan)
+            var plan = ListenerSettingsPlan()
+            plan.set(try secrets.settings(), port: 0)
+            pool.setSettings(plan)
         } else if takesHTTP2 || !name.isEmpty {
-            var plan = ListenerTermsPlan()
-            plan.set(ListenerTerms(name: name, takesHTTP2: takesHTTP2), port: 0)
-            pool.setTerms(plan)
+            var plan = ListenerSettingsPlan()
+            plan.set(ListenerSettings(name: name, takesHTTP2: takesHTTP2), port: 0)
+            pool.setSettings(plan)
         }
         (listener, address) = try pool.addListener(SocketAddress("127.0.0.1:0")!)
     }

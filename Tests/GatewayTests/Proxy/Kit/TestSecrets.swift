@@ -73,10 +73,10 @@ final class TestSecrets {
             tickets: tickets)
     }
 
-    func terms(
+    func settings(
         of listener: String = "web", _ change: (inout TLSServerSettings) -> Void = { _ in }
-    ) throws -> ListenerTerms {
-        ListenerTerms(server: try server(of: listener, change))
+    ) throws -> ListenerSettings {
+        ListenerSettings(server: try server(of: listener, change))
     }
 
     func client(_ name: String? = nil, certificate: String? = nil) throws -> TLSClient {

@@ -18,8 +18,8 @@ import Testing
         let backend = try Self.greeter()
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior = RouteBehavior(auth: [.key, .provider("id")], cache: CachePolicy())
-        let terms = TokenTerms(keys: .text(TestIssuer().keys), algorithms: [.hs256])
-        configuration.authProviders = [AuthProvider(name: "id", .token(terms))]
+        let settings = TokenSettings(keys: .text(TestIssuer().keys), algorithms: [.hs256])
+        configuration.authProviders = [AuthProvider(name: "id", .token(settings))]
         let gateway = try TestGateway(configuration)
         let (one, two) = (ConsumerSecret.random(), ConsumerSecret.random())
         let consumers = Consumers.after([
@@ -44,10 +44,10 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = CachePolicy()
         let gateway = try TestGateway(configuration, secrets: nil)
-        var plan = ListenerTermsPlan()
+        var plan = ListenerSettingsPlan()
         let authority = secrets.authorityFile
-        plan.set(try secrets.terms { $0.clientCertificates = .init(authority: authority, mode: .optional) }, port: 0)
-        gateway.pool.setTerms(plan)
+        plan.set(try secrets.settings { $0.clientCertificates = .init(authority: authority, mode: .optional) }, port: 0)
+        gateway.pool.setSettings(plan)
         let (_, address) = try gateway.pool.addListener(TestBackend.anyPort)
         for certificate in ["client", nil, "client", nil] {
             let client = try Wire(to: address)
@@ -163,8 +163,9 @@ import Testing
         configuration.upstreams.append(
             Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
         configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")], cache: CachePolicy())
-        let terms = ForwardTerms(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: RequestText("/start"))
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
+        let settings = ForwardSettings(
+            upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: RequestText("/start"))
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()
         for user in ["a", "b"] { #expect(try client.get(fields: "Cookie: \(user)\r\n").text == user) }

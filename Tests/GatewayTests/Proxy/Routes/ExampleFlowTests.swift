@@ -44,11 +44,11 @@ import Testing
         }
         self.backends = backends
         gateway = try TestGateway(try GatewayConfiguration.read(Array(text.utf8), file: "example.json5"), secrets: nil)
-        var plan = ListenerTermsPlan()
-        plan.set(ListenerTerms(name: "web"), port: 0)
+        var plan = ListenerSettingsPlan()
+        plan.set(ListenerSettings(name: "web"), port: 0)
         let own = SocketAddress("127.0.0.2:0")!
-        plan.set(ListenerTerms(name: "internal"), at: own)
-        gateway.pool.setTerms(plan)
+        plan.set(ListenerSettings(name: "internal"), at: own)
+        gateway.pool.setSettings(plan)
         web = try gateway.connect()
         inner = try Wire(to: try gateway.pool.addListener(own).1)
     }

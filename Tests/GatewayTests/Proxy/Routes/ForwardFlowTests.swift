@@ -15,10 +15,10 @@ import Testing
             Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
         let behavior = RouteBehavior(auth: auth, consumers: consumers)
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let terms = ForwardTerms(
+        let settings = ForwardSettings(
             upstream: "judge", path: "/verify?a=1", copyHeaders: ["X-User", "X-Mail"],
             signIn: try RequestText(parsing: "/start?rd={url}"))
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
         return (try TestGateway(configuration), backend, judge)
     }
 
@@ -99,8 +99,8 @@ import Testing
             Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
         let behavior = RouteBehavior(auth: [.provider("sso")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let terms = ForwardTerms(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: nil)
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(terms))]
+        let settings = ForwardSettings(upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: nil)
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
         let gateway = try TestGateway(configuration)
         #expect(try gateway.connect().get().status == 503 && backend.requests.isEmpty)
     }
@@ -112,7 +112,7 @@ import Testing
         configuration.upstreams.append(Upstream(name: "judge", backends: [Backend(address: mute.address)], health: nil))
         let behavior = RouteBehavior(auth: [.provider("sso")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(ForwardTerms(upstream: "judge")))]
+        configuration.authProviders = [AuthProvider(name: "sso", .forward(ForwardSettings(upstream: "judge")))]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()
         #expect(try client.get().status == 503)

@@ -8,14 +8,14 @@ import Testing
     private static let claims = "\"sub\": \"anna\", \"groups\": [\"staff\"], \"mail\": \"anna@example.org\""
 
     private func gateway(
-        _ keys: TokenTerms.Keys, _ behavior: RouteBehavior = RouteBehavior(auth: [.provider("accounts")])
+        _ keys: TokenSettings.Keys, _ behavior: RouteBehavior = RouteBehavior(auth: [.provider("accounts")])
     ) throws -> (gateway: TestGateway, backend: TestBackend) {
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let terms = TokenTerms(
+        let settings = TokenSettings(
             keys: keys, algorithms: [.hs256], headers: [.init(name: "X-Mail", claim: "mail")], groupsClaim: "groups")
-        configuration.authProviders = [AuthProvider(name: "accounts", .token(terms))]
+        configuration.authProviders = [AuthProvider(name: "accounts", .token(settings))]
         return (try TestGateway(configuration), backend)
     }
 
@@ -67,8 +67,8 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         let behavior = RouteBehavior(auth: [.key, .provider("accounts")])
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
-        let terms = TokenTerms(keys: .text(TestIssuer().keys), algorithms: [.hs256])
-        configuration.authProviders = [AuthProvider(name: "accounts", .token(terms))]
+        let settings = TokenSettings(keys: .text(TestIssuer().keys), algorithms: [.hs256])
+        configuration.authProviders = [AuthProvider(name: "accounts", .token(settings))]
         let gateway = try TestGateway(configuration)
         let key = ConsumerSecret.random()
         let consumers = Consumers.after([("web", .put(groups: [])), ("web", .add(key))])
@@ -122,9 +122,9 @@ import Testing
         configuration.routes = [Route(paths: ["/"], action: .upstream("main"), behavior: behavior)]
         configuration.authProviders = [
             AuthProvider(
-                name: "first", .token(TokenTerms(keys: .url("http://\(first.address)/"), algorithms: [.hs256]))),
+                name: "first", .token(TokenSettings(keys: .url("http://\(first.address)/"), algorithms: [.hs256]))),
             AuthProvider(
-                name: "second", .token(TokenTerms(keys: .url("http://\(second.address)/"), algorithms: [.hs256]))),
+                name: "second", .token(TokenSettings(keys: .url("http://\(second.address)/"), algorithms: [.hs256]))),
         ]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()

@@ -234,9 +234,9 @@ import Testing
     @Test func hostWithoutACertificateIsMisdirected() throws {
         let secrets = try TestSecrets()
         let gateway = try TestGateway([], secrets: secrets)
-        var plan = ListenerTermsPlan()
-        plan.set(try secrets.terms { $0.unknownName = .refuse }, port: 0)
-        gateway.pool.setTerms(plan)
+        var plan = ListenerSettingsPlan()
+        plan.set(try secrets.settings { $0.unknownName = .refuse }, port: 0)
+        gateway.pool.setSettings(plan)
         let (_, address) = try gateway.pool.addListener(SocketAddress("127.0.0.2:0")!)
         let client = try FrameWire(
             to: address, secured: try SecureEnd(try secrets.client("test"), offering: .http2))

@@ -70,7 +70,9 @@ import Testing
         let silent = try TestBackend { wire, _ in _ = try wire.rest() }
         var configuration = TestGateway.configuration([silent.address])
         configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")])
-        configuration.authProviders = [AuthProvider(name: "sso", .forward(ForwardTerms(upstream: "main", path: "/")))]
+        configuration.authProviders = [
+            AuthProvider(name: "sso", .forward(ForwardSettings(upstream: "main", path: "/")))
+        ]
         let client = try FrameWire(try TestGateway(configuration, takesHTTP2: true))
         try client.request(1, FrameWire.post(), ends: false)
         for _ in 0..<16 { try client.send(Frame(.data, stream: 1, [UInt8](repeating: 0, count: 16_384))) }

@@ -1,6 +1,6 @@
 import Posix
 
-/// `ForwardTerms` in plain memory.
+/// `ForwardSettings` in plain memory.
 struct ForwardRules {
     /// For which the other server is waited for, once it is connected.
     static let patience = Nanoseconds.seconds(5)
@@ -13,12 +13,12 @@ struct ForwardRules {
     private let copied: UnsafeBufferPointer<UnsafeRawBufferPointer>
 
     /// - Parameter name: of the auth provider.
-    init(_ terms: ForwardTerms, name: String, target: Int32, in memory: PlanMemory) {
+    init(_ settings: ForwardSettings, name: String, target: Int32, in memory: PlanMemory) {
         self.target = target
-        signIn = terms.signIn.map { CompiledText($0, in: memory) }
+        signIn = settings.signIn.map { CompiledText($0, in: memory) }
         provider = memory.copy(name)
-        path = memory.copy(terms.path)
-        copied = memory.copy(terms.copyHeaders.map { memory.copy($0) })
+        path = memory.copy(settings.path)
+        copied = memory.copy(settings.copyHeaders.map { memory.copy($0) })
     }
 
     /// Writes what the other server is asked: the head of a request, without what concerns its body and its connection.

@@ -8,7 +8,7 @@ import Raft
 ///
 /// Pure: time, notes and answers come in, and what is to be done comes out.
 package struct KeyAgent: Sendable {
-    package typealias Source = TokenTerms.Keys
+    package typealias Source = TokenSettings.Keys
 
     package enum Role: Hashable, Sendable {
         /// Asks the issuers, from this moment on.

@@ -81,7 +81,7 @@ package final class KeyFetcher: Sendable {
                     for source in agent.serve(shelf.sources) { noteKnown(source, shelf, &agent) }
                 case .want(let issuer, let request):
                     shelf.add(issuer)
-                    agent.want(issuer.terms.keys, for: request)
+                    agent.want(issuer.settings.keys, for: request)
                 case .got(let source, let result):
                     let isGood = shelf.take(result, from: source)
                     if isGood, case .url(let url) = source { read.withLock { $0[url] = shelf.published(source) } }

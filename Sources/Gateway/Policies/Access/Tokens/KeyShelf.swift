@@ -27,7 +27,7 @@ struct KeyShelf {
 
     /// Also one of a former routing table that is still used.
     mutating func add(_ issuer: TokenIssuer) {
-        let source = issuer.terms.keys
+        let source = issuer.settings.keys
         if case .text = source { return }
         if issuers[source]?.contains(where: { $0 === issuer }) == true { return }
         issuers[source, default: []].append(issuer)

@@ -37,7 +37,7 @@ package enum TokenObjection: Error, Hashable, Sendable, CustomStringConvertible 
     }
 }
 
-extension TokenTerms {
+extension TokenSettings {
     /// Who shows a token with these claims.
     /// - Parameter provider: the name of the auth provider.
     package func identity(

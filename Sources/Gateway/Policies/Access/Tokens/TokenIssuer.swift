@@ -17,17 +17,17 @@ package final class TokenIssuer: @unchecked Sendable {
     }
 
     package let name: String
-    package let terms: TokenTerms
+    package let settings: TokenSettings
     private let state = Mutex(State())
     /// Another number for each issuer, and after keys were taken back: what was believed of tokens is forgotten then.
     let epoch: UnsafeMutablePointer<Atomic<UInt64>>
 
-    package init(name: String, _ terms: TokenTerms) {
+    package init(name: String, _ settings: TokenSettings) {
         self.name = name
-        self.terms = terms
+        self.settings = settings
         epoch = .allocate(capacity: 1)
         epoch.initialize(to: Atomic(.random(in: 1 ... .max)))
-        if case .text(let text) = terms.keys, let keys = try? TokenKeys(reading: Array(text.utf8)) {
+        if case .text(let text) = settings.keys, let keys = try? TokenKeys(reading: Array(text.utf8)) {
             take(keys, readAt: .now())
         }
     }
@@ -50,19 +50,19 @@ package final class TokenIssuer: @unchecked Sendable {
     /// Nil where none count any more.
     private func keys(at time: WallTime) -> TokenKeys? {
         let state = state.withLock { $0 }
-        guard case .url = terms.keys else { return state.keys }
+        guard case .url = settings.keys else { return state.keys }
         return time < state.readAt + IssuerKeys.lifetime ? state.keys : nil
     }
 
     package func verdict(on token: SignedToken, at time: WallTime) -> Verdict {
-        guard terms.algorithms.contains(token.algorithm),
-            let identity = try? terms.identity(of: token.claims, by: name, at: time)
+        guard settings.algorithms.contains(token.algorithm),
+            let identity = try? settings.identity(of: token.claims, by: name, at: time)
         else { return .invalid }
         guard let keys = keys(at: time) else { return .unknownKey }
         if keys.verify(token.signature, of: token.signed, by: token.algorithm, keyID: token.keyID) {
             return .valid(identity)
         }
-        if case .text = terms.keys { return .invalid }
+        if case .text = settings.keys { return .invalid }
         return token.keyID.map { keys.hasKey(named: $0) } == true ? .invalid : .unknownKey
     }
 }

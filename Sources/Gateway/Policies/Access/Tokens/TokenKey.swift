@@ -137,11 +137,11 @@ package final class TokenKey: @unchecked Sendable {
     ) -> Bool {
         guard let context = EVP_MD_CTX_new() else { return false }
         defer { EVP_MD_CTX_free(context) }
-        var terms: OpaquePointer?
-        guard EVP_DigestVerifyInit(context, &terms, hash, nil, key) == 1 else { return false }
+        var settings: OpaquePointer?
+        guard EVP_DigestVerifyInit(context, &settings, hash, nil, key) == 1 else { return false }
         if isPSS {
-            guard EVP_PKEY_CTX_set_rsa_padding(terms, RSA_PKCS1_PSS_PADDING) == 1,
-                EVP_PKEY_CTX_set_rsa_pss_saltlen(terms, RSA_PSS_SALTLEN_DIGEST) == 1
+            guard EVP_PKEY_CTX_set_rsa_padding(settings, RSA_PKCS1_PSS_PADDING) == 1,
+                EVP_PKEY_CTX_set_rsa_pss_saltlen(settings, RSA_PSS_SALTLEN_DIGEST) == 1
             else { return false }
         }
         return EVP_DigestVerify(context, signature, signature.count, text, text.count) == 1

@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
         guard let server = options.desk, !isDraining, let peer = Socket.peerAddress(of: descriptor) else {
             return refuse(descriptor)
         }
-        guard let slot = enter(descriptor, by: ListenerTerms(server: server), on: ListenerID(0), from: peer) else {
+        guard let slot = enter(descriptor, by: ListenerSettings(server: server), on: ListenerID(0), from: peer) else {
             return
         }
         clients[slot].pointee.listenerName = listener

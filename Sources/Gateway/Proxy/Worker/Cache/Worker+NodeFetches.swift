@@ -39,7 +39,7 @@ extension Worker where E: ~Copyable {
         let upstream = upstreams[slot]
         upstream.pointee.request = .none
         upstream.pointee.nodeFetch = .passRetained(
-            NodeFetch(filling, by: rules.terms, at: node, insteadOf: stale))
+            NodeFetch(filling, by: rules.settings, at: node, insteadOf: stale))
         nodeFetches += 1
         if upstream.pointee.isReused { sendQuestion(question, slot) } else { upstream.pointee.state = .nodeFetch }
         // To connect, too.
@@ -123,7 +123,7 @@ extension Worker where E: ~Copyable {
                 guard let nodeFetch = upstream.pointee.nodeFetch?.takeUnretainedValue(), isKeptThere(head, source),
                     let compression = compressionThere(head, source, for: nodeFetch.filling.coding),
                     nodeFetch.filling.take(
-                        head, source, fields, by: nodeFetch.terms, compression, at: seconds,
+                        head, source, fields, by: nodeFetch.settings, compression, at: seconds,
                         oldest: nodeFetch.stale?.age(at: now) ?? .max)
                 else { return endNodeFetch(slot, .refused) }
                 upstream.pointee.awaitsHead = false
@@ -163,7 +163,7 @@ extension Worker where E: ~Copyable {
         guard let nodeFetch = upstream.pointee.nodeFetch?.takeUnretainedValue(),
             let progress = try? upstream.pointee.body.decode(bytes),
             nodeFetch.filling.take(
-                UnsafeRawBufferPointer(rebasing: bytes[progress.data]), limit: nodeFetch.terms.objectBytes,
+                UnsafeRawBufferPointer(rebasing: bytes[progress.data]), limit: nodeFetch.settings.objectBytes,
                 in: options.cache)
         else { return endNodeFetch(slot, .refused) }
         if progress.isComplete { return endNodeFetch(slot, .done(isClean: progress.consumed == bytes.count)) }
@@ -235,7 +235,7 @@ extension Worker where E: ~Copyable {
 /// A question to another node, on behalf of all who want the answer here.
 final class NodeFetch {
     let filling: Filling
-    let terms: KeepingTerms
+    let settings: KeepingSettings
     /// Of the other node. They are there as long as a request is under way.
     let counters: BackendCountersReference
     /// This node has asked itself.
@@ -243,9 +243,9 @@ final class NodeFetch {
     /// What there is of the answer.
     let stale: StoredAnswer?
 
-    init(_ filling: Filling, by terms: KeepingTerms, at node: CacheOwners.Node, insteadOf stale: StoredAnswer?) {
+    init(_ filling: Filling, by settings: KeepingSettings, at node: CacheOwners.Node, insteadOf stale: StoredAnswer?) {
         self.filling = filling
-        self.terms = terms
+        self.settings = settings
         counters = node.backend.counters
         isOwn = node.isOwn
         self.stale = stale

@@ -13,36 +13,36 @@ extension Worker where E: ~Copyable {
         logAnswer(answer.status, request)
         // A client that does not even take an interim response can not be told anything.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
-        var terms = ReplyTerms(
+        var settings = ReplySettings(
             framing: reply.framing, announcesClose: reply.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date)
-        terms.edits.add(addedFields(request))
-        if answer.hasLines { terms.edits.add(request.pointee.kept.bytes) }
+        settings.edits.add(addedFields(request))
+        if answer.hasLines { settings.edits.add(request.pointee.kept.bytes) }
         if let plan = request.pointee.plan, !plan.pointee.features.isDisjoint(with: .responses) {
-            terms.edits.add(linesOfOwnAnswer(request, plan))
+            settings.edits.add(linesOfOwnAnswer(request, plan))
         }
-        if answer.status >= 400, form(of: request) == .call { return respond(answer, toCall: request, terms) }
+        if answer.status >= 400, form(of: request) == .call { return respond(answer, toCall: request, settings) }
         let (type, count) = writeBody(of: answer, request)
         let isHead = request.pointee.exchange.request.method == .head
         if !isHead { request.pointee.logEntry?.pointee.bytes += UInt64(count) }
         let response = OwnResponse.write(
             status: answer.status, type: type, body: UnsafeRawBufferPointer(rebasing: answerBody[..<count]),
-            isHead: isHead, terms: terms, retryAfterSeconds: answer.retryAfterSeconds, into: answerBuffer)
+            isHead: isHead, settings: settings, retryAfterSeconds: answer.retryAfterSeconds, into: answerBuffer)
         _ = send(response, to: request)
     }
 
     /// gRPC's clients find the status of a call in the head of an answer with status 200.
     private mutating func respond(
-        _ answer: ExchangeAnswer, toCall request: UnsafeMutablePointer<Request>, _ terms: ReplyTerms
+        _ answer: ExchangeAnswer, toCall request: UnsafeMutablePointer<Request>, _ settings: ReplySettings
     ) {
         var output = HeadOutput(answerBody)
         writeStatus(of: answer, request, to: &output)
-        var terms = terms
-        terms.edits.add(UnsafeRawBufferPointer(rebasing: answerBody[..<(output.count ?? 0)]))
+        var settings = settings
+        settings.edits.add(UnsafeRawBufferPointer(rebasing: answerBody[..<(output.count ?? 0)]))
         let type = ErrorText.type(.call)
         let response = OwnResponse.write(
             status: 200, type: UnsafeRawBufferPointer(start: type.utf8Start, count: type.utf8CodeUnitCount),
-            body: .empty, isHead: false, terms: terms, into: answerBuffer)
+            body: .empty, isHead: false, settings: settings, into: answerBuffer)
         _ = send(response, to: request)
     }
 

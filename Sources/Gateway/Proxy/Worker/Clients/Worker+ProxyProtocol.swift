@@ -38,7 +38,9 @@ extension Worker where E: ~Copyable {
         counters.pointee.introductions.accepted.increase()
         client.pointee.state = .open
         if client.pointee.isSecure {
-            guard let server = listeners.terms(client.pointee.listener).server else { return closeClient(slot, .reset) }
+            guard let server = listeners.settings(client.pointee.listener).server else {
+                return closeClient(slot, .reset)
+            }
             engine.secure(slot, with: server, peer: client.pointee.peer)
         }
         awaitFirstRequest(slot)

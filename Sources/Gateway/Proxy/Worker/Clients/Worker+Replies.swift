@@ -20,7 +20,7 @@ extension Worker where E: ~Copyable {
         request.pointee.logEntry?.pointee.status = head.traits.status
         upstream.pointee.awaitsHead = false
         upstream.pointee.isBodiless = head.traits.framing == .none
-        if let time = KeepAliveTerms.time(UnsafeRawBufferPointer(bytes), fields, count: head.fieldCount) {
+        if let time = KeepAliveField.time(UnsafeRawBufferPointer(bytes), fields, count: head.fieldCount) {
             upstream.pointee.announcedKeepAlive = time
         }
         dropKeptRequest(request)
@@ -83,11 +83,11 @@ extension Worker where E: ~Copyable {
         }
         let start = UnsafeMutableRawPointer(mutating: source.baseAddress! - room)
         let target = UnsafeMutableRawBufferPointer(start: start, count: room)
-        let terms = ReplyTerms(
+        let settings = ReplySettings(
             framing: reply.framing, announcesClose: reply.announcesClose,
             clientVersion: request.pointee.exchange.request.version, date: date, edits: edits)
         guard
-            let count = ResponseHeadWriter.write(head, of: source, fields: fields, terms: terms, into: target)
+            let count = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: target)
         else { return nil }
         return UnsafeMutableRawBufferPointer(rebasing: target[..<count])
     }
@@ -95,7 +95,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     func addedFields(_ request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
         let client = clients[request.pointee.client]
-        return client.pointee.isSecure ? listeners.terms(client.pointee.listener).addedFields : .empty
+        return client.pointee.isSecure ? listeners.settings(client.pointee.listener).addedFields : .empty
     }
 
     /// Tells the client's browser of its backend when that is another one than the request said.

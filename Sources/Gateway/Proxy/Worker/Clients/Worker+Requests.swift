@@ -157,11 +157,11 @@ extension Worker where E: ~Copyable {
     private func identify(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ForwardedField? {
-        let terms = tables.current.pointee.clients
+        let settings = tables.current.pointee.clients
         let peer = clients[request.pointee.client].pointee.peer.ip
-        guard let field = terms.trustedField(of: peer) else { return nil }
+        guard let field = settings.trustedField(of: peer) else { return nil }
         request.pointee.address = ClientAddress.find(
-            from: peer, bytes, fields, count: head.fieldCount, in: field, trusted: terms.trustedProxies)
+            from: peer, bytes, fields, count: head.fieldCount, in: field, trusted: settings.trustedProxies)
         return field
     }
 
@@ -171,7 +171,7 @@ extension Worker where E: ~Copyable {
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ plan: UnsafePointer<RoutePlan>?
     ) -> ExchangeEvent? {
-        let terms = tables.current.pointee.clients
+        let settings = tables.current.pointee.clients
         let client = clients[request.pointee.client]
         if case .length(let count) = head.traits.framing, count > longestBody(request) {
             return .invalidRequest(.bodyTooLarge)
@@ -186,7 +186,7 @@ extension Worker where E: ~Copyable {
             if request.pointee.wait.pause != 0 { return nil }
         }
         if !client.pointee.isPeerCounted {
-            guard admission.enter(from: request.pointee.address, limit: terms.connectionsPerAddress) else {
+            guard admission.enter(from: request.pointee.address, limit: settings.connectionsPerAddress) else {
                 return .answered(.tooManyConnections)
             }
             request.pointee.isAddressCounted = true

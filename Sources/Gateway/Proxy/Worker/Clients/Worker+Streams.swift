@@ -66,7 +66,7 @@ extension Worker where E: ~Copyable {
     func isMisdirected(
         _ head: RequestHead, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
-        guard client.pointee.isSecure, let server = listeners.terms(client.pointee.listener).server else {
+        guard client.pointee.isSecure, let server = listeners.settings(client.pointee.listener).server else {
             return false
         }
         return !server.mayServe(UnsafeRawBufferPointer(rebasing: bytes[head.host.range]))

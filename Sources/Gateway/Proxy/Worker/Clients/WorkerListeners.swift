@@ -5,7 +5,7 @@ import Posix
 struct WorkerListeners {
     private var descriptors = [Int32](repeating: -1, count: ListenerID.maximum)
     private var isPaused = [Bool](repeating: false, count: ListenerID.maximum)
-    private var terms = [ListenerTerms](repeating: .plain, count: ListenerID.maximum)
+    private var settings = [ListenerSettings](repeating: .plain, count: ListenerID.maximum)
     /// When the paused listeners accept again.
     private(set) var resumeAt = Instant.distantFuture
 
@@ -20,10 +20,12 @@ struct WorkerListeners {
 
     mutating func add(_ listener: ListenerID, descriptor: Int32) { descriptors[listener.value] = descriptor }
 
-    mutating func setTerms(_ listener: ListenerID, _ terms: ListenerTerms) { self.terms[listener.value] = terms }
+    mutating func setSettings(_ listener: ListenerID, _ settings: ListenerSettings) {
+        self.settings[listener.value] = settings
+    }
 
     /// They stay in force for connections that outlive their listener.
-    func terms(_ listener: ListenerID) -> ListenerTerms { terms[listener.value] }
+    func settings(_ listener: ListenerID) -> ListenerSettings { settings[listener.value] }
 
     /// Closes the socket.
     mutating func close(_ listener: ListenerID) {

@@ -31,8 +31,8 @@ extension Worker where E: ~Copyable {
             let (slot, client) = (Slot(index), clients[Slot(index)])
             guard client.pointee.isServed, belongs(slot, to: departing) else { continue }
             if let request = request(on: client), request.pointee.exchange.isTunnel {
-                if !departing.areHandedOver { report(.timeout(.tunnel), request) }
-            } else if !client.pointee.isPortable, departing.areHandedOver {
+                if !departing.areForNewProcess { report(.timeout(.tunnel), request) }
+            } else if !client.pointee.isPortable, departing.areForNewProcess {
                 endAfterResponse(slot, client)
             } else if !client.pointee.isPortable {
                 endSoon(slot, client)
@@ -43,7 +43,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Leaves all that another process can go on with, and serves the rest to its end.
-    mutating func handOver(_ departing: DepartingConnections, until deadline: Instant) {
+    mutating func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         for listener in listeners.all { closeListener(listener) }
         depart(departing)
         isDraining = true
@@ -116,7 +116,7 @@ extension Worker where E: ~Copyable {
     }
 
     private func belongs(_ slot: Slot, to departing: DepartingConnections) -> Bool {
-        if departing.areHandedOver { return true }
+        if departing.areForNewProcess { return true }
         return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
@@ -125,14 +125,14 @@ extension Worker where E: ~Copyable {
         for connection in connections {
             let descriptor = connection.socket.descriptor
             guard let listener = listeners.listener(onPort: connection.local.port),
-                listeners.terms(listener).arePortable
+                listeners.settings(listener).arePortable
             else {
                 refuse(descriptor)
                 continue
             }
-            let terms = listeners.terms(listener)
-            guard let slot = enter(descriptor, by: terms, on: listener, from: connection.peer) else { continue }
-            if terms.takesHTTP2 { clients[slot].pointee.state = .greeting }
+            let settings = listeners.settings(listener)
+            guard let slot = enter(descriptor, by: settings, on: listener, from: connection.peer) else { continue }
+            if settings.takesHTTP2 { clients[slot].pointee.state = .greeting }
             connection.socket.unread.withUnsafeBytes { engine.unread(slot, $0) }
             nextRequest(slot, clients[slot])
         }

@@ -124,7 +124,7 @@ extension Worker where E: ~Copyable {
             case .valid(let identity):
                 let verified = Unmanaged.passRetained(VerifiedToken(shown.text, identity))
                 defer { verified.release() }
-                let left = identity.end + issuer.terms.leeway.seconds - Double(time.millisecondsSince1970) / 1000
+                let left = identity.end + issuer.settings.leeway.seconds - Double(time.millisecondsSince1970) / 1000
                 knownTokens.insert(
                     verified, epoch: epoch, until: now + .milliseconds(UInt64(max(0, min(left, 300)) * 1000)))
                 return use(verified, request, field: shown.field)

@@ -29,8 +29,8 @@ extension Worker where E: ~Copyable {
                 rule.write(after: wait, to: &output)
                 return keep(output, request, for: .rateLimited)
             case .unknown:
-                guard let terms = rule.terms else { break }
-                let ask = LimitAsk(key: key, terms: terms, waiter: beginPause(request))
+                guard let settings = rule.settings else { break }
+                let ask = LimitAsk(key: key, settings: settings, waiter: beginPause(request))
                 if options.limiter.ask(ask) { return nil }
                 request.pointee.wait = Request.Wait()
             }
@@ -47,9 +47,9 @@ extension Worker where E: ~Copyable {
             guard limits.enter(key, limit: rule.concurrent, at: now) else { return .refused(.zero) }
             request.pointee.countedKey = key
         }
-        guard let terms = rule.terms else { return .admitted }
+        guard let settings = rule.settings else { return .admitted }
         var isNews = false
-        let decision = limits.take(key, terms, at: now, isNews: &isNews)
+        let decision = limits.take(key, settings, at: now, isNews: &isNews)
         if isNews { options.limiter.noteChange() }
         return decision
     }
@@ -60,9 +60,9 @@ extension Worker where E: ~Copyable {
         _ bytes: UnsafeRawBufferPointer
     ) {
         for rule in limits.rules[..<Int(request.pointee.limitsPassed)] where !rule.isDryRun {
-            guard let terms = rule.terms else { continue }
+            guard let settings = rule.settings else { continue }
             self.limits.giveBack(
-                rule.key(of: head, bytes, fields, from: request.pointee.address, request.pointee.consumer), terms)
+                rule.key(of: head, bytes, fields, from: request.pointee.address, request.pointee.consumer), settings)
         }
     }
 

@@ -1,11 +1,11 @@
 import Posix
 
-extension FieldGroup where Value == TokenTerms {
+extension FieldGroup where Value == TokenSettings {
     /// What an auth provider for JSON Web Tokens says.
     static let token = FieldGroup(
         issuer, audiences, keys, algorithms, leeway, claims, claimHeaders, consumerClaim, groupsClaim,
         make: { issuer, audiences, keys, algorithms, leeway, conditions, headers, consumerClaim, groupsClaim in
-            TokenTerms(
+            TokenSettings(
                 issuer: issuer, audiences: audiences, keys: keys, algorithms: algorithms, leeway: leeway,
                 conditions: conditions, headers: headers, consumerClaim: consumerClaim, groupsClaim: groupsClaim)
         })
@@ -22,7 +22,7 @@ extension FieldGroup where Value == TokenTerms {
         ).example("[\"shop\"]")
     }
 
-    private static var keys: Field<TokenTerms.Keys> {
+    private static var keys: Field<TokenSettings.Keys> {
         .required(
             "keys", .tokenKeys,
             "Keys of the issuer: the URL or file of a JWK set, or the keys themselves, as a JWK set or in PEM."
@@ -42,14 +42,14 @@ extension FieldGroup where Value == TokenTerms {
             "How far the clocks may differ when exp and nbf are checked.")
     }
 
-    private static var claims: Field<[TokenTerms.Condition]> {
+    private static var claims: Field<[TokenSettings.Condition]> {
         .optional(
             "claims", .claimConditions, default: [],
             "Claims that a token must have, each with its value or a list of allowed values."
         ).example("{ email_verified: true, scope: \"orders\" }")
     }
 
-    private static var claimHeaders: Field<[TokenTerms.Header]> {
+    private static var claimHeaders: Field<[TokenSettings.Header]> {
         .optional(
             "claimHeaders", .claimHeaders, default: [],
             "Headers for the backends, each with the claim that it contains."
@@ -81,7 +81,7 @@ extension Schema where Value == String {
     }
 }
 
-extension Schema where Value == TokenTerms.Keys {
+extension Schema where Value == TokenSettings.Keys {
     fileprivate static var tokenKeys: Schema {
         text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) { text throws(TextFault) in
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
@@ -105,10 +105,10 @@ extension Schema where Value == TokenTerms.Keys {
     }
 }
 
-extension Schema where Value == [TokenTerms.Condition] {
+extension Schema where Value == [TokenSettings.Condition] {
     fileprivate static var claimConditions: Schema {
         Schema<[SchemaEntry<[String]>]>.entries(of: .claimValues, maximumCount: 16).map(write: { _ in "{}" }) {
-            $0.map { TokenTerms.Condition(claim: $0.key, values: $0.value) }
+            $0.map { TokenSettings.Condition(claim: $0.key, values: $0.value) }
         }
     }
 }
@@ -126,13 +126,13 @@ extension Schema where Value == [String] {
     }
 }
 
-extension Schema where Value == [TokenTerms.Header] {
+extension Schema where Value == [TokenSettings.Header] {
     fileprivate static var claimHeaders: Schema {
         Schema<[SchemaEntry<String>]>.entries(
             of: .claimText, maximumCount: 16,
             key: { name throws(TextFault) in
                 try checkHeaderName(name, isFree: HeaderEdits.isFreeForIdentity)
             }
-        ).map(write: { _ in "{}" }) { $0.map { TokenTerms.Header(name: $0.key, claim: $0.value) } }
+        ).map(write: { _ in "{}" }) { $0.map { TokenSettings.Header(name: $0.key, claim: $0.value) } }
     }
 }

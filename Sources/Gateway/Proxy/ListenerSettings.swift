@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// How the clients of one listener are served.
-package final class ListenerTerms: @unchecked Sendable {
+package final class ListenerSettings: @unchecked Sendable {
     /// By which routes know the listener; 0 for one without a name.
     let name: UInt64
     /// Nil: their connections are plain.
@@ -30,7 +30,7 @@ package final class ListenerTerms: @unchecked Sendable {
 
     deinit { addedFields.deallocate() }
 
-    package static let plain = ListenerTerms()
+    package static let plain = ListenerSettings()
 
     /// Whether another node can go on with a connection by what its socket alone says.
     var arePortable: Bool { server == nil && proxies.isEmpty }
@@ -38,23 +38,23 @@ package final class ListenerTerms: @unchecked Sendable {
     func believe(_ peer: IPAddress) -> Bool { proxies.isEmpty || proxies.contains { $0.contains(peer) } }
 }
 
-/// The terms of all listeners, by where they listen.
-package struct ListenerTermsPlan: Sendable {
+/// The settings of all listeners, by where they listen.
+package struct ListenerSettingsPlan: Sendable {
     /// Nil for a listener that must not serve, because it can not be secured.
-    private var addresses: [SocketAddress: ListenerTerms?] = [:]
-    private var ports: [UInt16: ListenerTerms?] = [:]
+    private var addresses: [SocketAddress: ListenerSettings?] = [:]
+    private var ports: [UInt16: ListenerSettings?] = [:]
 
     package init() {}
 
     /// Of an address that a node has for a listener by itself.
-    package mutating func set(_ terms: ListenerTerms?, at address: SocketAddress) {
-        addresses.updateValue(terms, forKey: address)
+    package mutating func set(_ settings: ListenerSettings?, at address: SocketAddress) {
+        addresses.updateValue(settings, forKey: address)
     }
 
     /// Of a port on any other address.
-    package mutating func set(_ terms: ListenerTerms?, port: UInt16) { ports.updateValue(terms, forKey: port) }
+    package mutating func set(_ settings: ListenerSettings?, port: UInt16) { ports.updateValue(settings, forKey: port) }
 
-    package func terms(at address: SocketAddress) -> ListenerTerms? {
+    package func settings(at address: SocketAddress) -> ListenerSettings? {
         if let own = addresses[address] { return own }
         if let port = ports[address.port] { return port }
         return .plain

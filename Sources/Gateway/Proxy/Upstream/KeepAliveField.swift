@@ -1,7 +1,7 @@
 import Posix
 
 /// What a backend says of connections that nobody uses: `Keep-Alive: timeout=5, max=100`.
-enum KeepAliveTerms {
+enum KeepAliveField {
     /// For which its connections can be kept, nil where it says nothing. A request that meets the backend's end of the
     /// connection may be lost, so it is a second less than announced, or half of it.
     static func time(

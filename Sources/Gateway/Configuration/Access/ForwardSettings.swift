@@ -1,5 +1,5 @@
 /// Another server decides who may ask, as oauth2-proxy does.
-package struct ForwardTerms: Hashable, Sendable {
+package struct ForwardSettings: Hashable, Sendable {
     package var upstream: String
     /// Which is asked, perhaps with a query.
     package var path: String

@@ -2,7 +2,7 @@ import Posix
 
 /// How often a key may ask, as GCRA counts: by one moment for each key, at which it may do again all that it may do at once. There
 /// are no windows at whose edges twice as much would pass.
-package struct LimitTerms: Hashable, Sendable {
+package struct LimitSettings: Hashable, Sendable {
     /// From one request to the next, in the long run.
     package let interval: Nanoseconds
     /// How many may come at once.

@@ -1,7 +1,7 @@
 import Posix
 
 /// A `ClientPolicy` as the workers see it: plain memory, owned by the `RoutingTable` that holds it.
-struct ClientTerms {
+struct ClientRules {
     let head: HeadLimits
     let responseHead: HeadLimits
     let bodyBytes: UInt64
@@ -23,13 +23,13 @@ struct ClientTerms {
         trustedProxies = copied(policy.trustedProxies)
     }
 
-    private init(trustingAllIn terms: ClientTerms) {
-        head = terms.head
-        responseHead = terms.responseHead
-        bodyBytes = terms.bodyBytes
+    private init(trustingAllIn settings: ClientRules) {
+        head = settings.head
+        responseHead = settings.responseHead
+        bodyBytes = settings.bodyBytes
         connectionsPerAddress = .max
-        timeouts = terms.timeouts
-        mayHalfClose = terms.mayHalfClose
+        timeouts = settings.timeouts
+        mayHalfClose = settings.mayHalfClose
         forwardedField = .xForwardedFor
         trustedProxies = Self.all
     }
@@ -40,7 +40,7 @@ struct ClientTerms {
     ])
 
     /// The same for other nodes, which are believed on whose behalf they ask.
-    var forNodes: ClientTerms { ClientTerms(trustingAllIn: self) }
+    var forNodes: ClientRules { ClientRules(trustingAllIn: self) }
 
     func deallocate() { trustedProxies.deallocate() }
 

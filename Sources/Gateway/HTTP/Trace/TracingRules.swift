@@ -1,5 +1,5 @@
 /// A `TracingPolicy` as the workers see it: plain memory, owned by the `RoutingTable` that holds it.
-struct TracingTerms {
+struct TracingRules {
     let requestID: TracingPolicy.RequestID
     let field: RequestIDField
     let traceparent: TracingPolicy.Traceparent

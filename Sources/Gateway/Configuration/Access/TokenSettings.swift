@@ -1,7 +1,7 @@
 import Posix
 
 /// Which tokens are believed, and what is taken from them.
-package struct TokenTerms: Hashable, Sendable {
+package struct TokenSettings: Hashable, Sendable {
     /// Where the keys are by which tokens are verified.
     package enum Keys: Hashable, Sendable {
         case url(String)

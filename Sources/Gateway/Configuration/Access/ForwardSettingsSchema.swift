@@ -1,4 +1,4 @@
-extension FieldGroup where Value == ForwardTerms {
+extension FieldGroup where Value == ForwardSettings {
     /// What an auth provider says that asks another server.
     static let forward = FieldGroup(
         .required(
@@ -19,7 +19,7 @@ extension FieldGroup where Value == ForwardTerms {
             "signIn", Schema<RequestText>.signInTarget,
             "Where browsers are sent that have not signed in. {url} is the requested URL. Default: they get 401."
         ).example("\"/oauth2/start?rd={url}\""),
-        make: { ForwardTerms(upstream: $0, path: $1, copyHeaders: $2, signIn: $3) })
+        make: { ForwardSettings(upstream: $0, path: $1, copyHeaders: $2, signIn: $3) })
 }
 
 extension HeaderEdits {

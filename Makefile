@@ -3,7 +3,7 @@
 SWIFT ?= swift
 # Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
 LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
-RELEASE = -c release $(LINES_ONLY)
+RELEASE = -c release --disable-index-store $(LINES_ONLY)
 # The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
 BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
 PRODUCT = $(CURDIR)/.build/release/gwnode
@@ -11,9 +11,9 @@ PRODUCT = $(CURDIR)/.build/release/gwnode
 ARCHIVES = $(CURDIR)/.build/archives
 # In a debug build: a changed line takes seconds there, and minutes in a release build.
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
-# What `swift test` would run; by itself it needs no lock, so that two can run at a time.
+# What `swift test` would run; by itself it needs no lock, so that several can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
-PARTS = $(addprefix test-,units clusters networks faults Clients Upgrade ACME Packaging API Released Docs Browser TLS)
+PARTS = $(addprefix test-,units clusters Clients ACME networks faults Upgrade Packaging Released Docs API Browser TLS)
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -66,11 +66,10 @@ build-tests: archives write-mutants
 	$(BUILD) $(RELEASE) --build-tests
 
 # The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
-# they work, so that two parts go side by side, the longest first. Networks come behind units, beside which guards would
-# wait too long for a processor.
+# they work, so that three parts go side by side. Networks come behind units, which take all the processor time that they get.
 test:
 	$(MAKE) -j 2 build-tests mutants checkers
-	$(MAKE) -j 2 --keep-going --output-sync=line --no-print-directory $(PARTS)
+	$(MAKE) -j 3 --keep-going --output-sync=line --no-print-directory $(PARTS)
 
 test-clusters:
 	GWNODE_BINARY=$(PRODUCT) Tests/apart $(TEST) --no-parallel --filter ClusterTests
@@ -78,13 +77,16 @@ test-clusters:
 test-networks:
 	GWNODE_BINARY=$(PRODUCT) $(TEST) --no-parallel --filter NetworkTests
 
+# What moves bytes runs again in the other ways to move them. Routes that only change heads need not.
+HEADS_ONLY = (Access|Answer|Header|Rewrite|Split|Sticky|Example)FlowTests
 test-units:
-	Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
-	GWNODE_ENGINE=epoll Tests/apart $(TEST) \
+	nice Tests/apart $(TEST) --skip "ClusterTests|NetworkTests"
+	GWNODE_ENGINE=epoll nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)" \
 		--filter "GatewayTests.*(Flow|Departure|Failover|Tunnel|Chaos|WorkerPool|ClientPolicy|Allocation)Tests"
-	GWNODE_WHOLE_BUFFERS=1 Tests/apart $(TEST) --filter "GatewayTests.*(Engine|Flow|Tunnel)Tests"
-	GWNODE_TEST_TLS=1 Tests/apart $(TEST) --filter "GatewayTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests" \
-		--skip requestsComeThroughOrAreRefused
+	GWNODE_WHOLE_BUFFERS=1 nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)" \
+		--filter "GatewayTests.*(Engine|Flow|Tunnel)Tests"
+	GWNODE_TEST_TLS=1 nice Tests/apart $(TEST) --skip "$(HEADS_ONLY)|requestsComeThroughOrAreRefused" \
+		--filter "GatewayTests.*(Flow|Failover|Tunnel|ClientPolicy)Tests"
 
 test-faults:
 	Tests/NetworkTests/random-faults $(PRODUCT)

@@ -14,7 +14,7 @@ let test =
     strict + [
         .unsafeFlags(
             [
-                "-Onone", "-no-whole-module-optimization", "-enable-batch-mode", "-driver-batch-size-limit", "100",
+                "-Onone", "-no-whole-module-optimization", "-enable-batch-mode", "-driver-batch-size-limit", "200",
                 "-no-emit-module-separately",
             ], .when(configuration: .release))
     ]

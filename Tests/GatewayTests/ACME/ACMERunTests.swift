@@ -174,10 +174,10 @@ import Testing
         configuration.routes.append(Route(host: .exact("shop.test"), path: "/.well-known", upstream: "main"))
         let challenge = ACMEChallenge(kind: .http, token: "t1", authorization: "t1.print")
         let gateway = try TestGateway(configuration.answering(challenge), secrets: nil)
-        var plan = ListenerTermsPlan()
+        var plan = ListenerSettingsPlan()
         let own = SocketAddress("127.0.0.2:0")!
-        plan.set(ListenerTerms(redirectPort: 8443), at: own)
-        gateway.pool.setTerms(plan)
+        plan.set(ListenerSettings(redirectPort: 8443), at: own)
+        gateway.pool.setSettings(plan)
         let (_, redirecting) = try gateway.pool.addListener(own)
         for address in [gateway.address, redirecting] {
             let wire = try Wire(to: address)

@@ -65,12 +65,15 @@ extension ClusterTests {
         }
 
         /// Has a session in the file `session` that was resumed once. Keys of tickets change after a new configuration.
-        private func beginSession(_ cluster: TestCluster, _ port: UInt16, _ options: () throws -> String) throws {
+        private func beginSession(
+            _ cluster: TestCluster, _ port: UInt16, version: String = "", _ options: () throws -> String = { "" }
+        ) throws {
             let isResumed = eventually { () -> Bool? in
                 guard let options = try? options(),
-                    (try? isServed(cluster, port, "\(options) -sess_out session")) == true
+                    (try? isServed(cluster, port, "\(version) \(options) -sess_out session")) == true
                 else { return nil }
-                return (try? ask(cluster, port, "-sess_in session"))?.contains("Reused, TLS") == true ? true : nil
+                return (try? ask(cluster, port, "\(version) -sess_in session"))?.contains("Reused, TLS") == true
+                    ? true : nil
             }
             try #require(isResumed == true, "\(cluster.logs())")
         }
@@ -80,8 +83,8 @@ extension ClusterTests {
             let ports = try listen(cluster)
             let certificate = try certify(cluster, "/CN=anna")
             try #require(eventually { try? isServed(cluster, ports.required, certificate) ? true : nil } == true)
-            try beginSession(cluster, ports.optional) { version }
-            #expect(try !isServed(cluster, ports.required, "-sess_in session"))
+            try beginSession(cluster, ports.optional, version: version)
+            #expect(try !isServed(cluster, ports.required, "\(version) -sess_in session"))
         }
 
         @Test func aSessionEndsWithItsCertificate() throws {

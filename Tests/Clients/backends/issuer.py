@@ -65,7 +65,7 @@ class Issuer(BaseHTTPRequestHandler):
         claims |= {name: int(text) if text.isdigit() else text for name, text in words.items()}
         claims = {name: value for name, value in claims.items() if value != ""}
         headers = {"kid": self.name_of_key(algorithm)}
-        return jwt.encode(claims, self.keys[algorithm], algorithm=OTHER_NAMES.get(algorithm, algorithm), headers=headers)
+        return jwt.encode(claims, self.keys[algorithm], OTHER_NAMES.get(algorithm, algorithm), headers)
 
     def log_message(self, *_: object) -> None:
         """Nothing."""

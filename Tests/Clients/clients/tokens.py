@@ -4,6 +4,7 @@ import sys
 import time
 import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlencode
 
 ALGORITHMS = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"]
@@ -54,8 +55,9 @@ def main() -> None:
     ask("/rotate")
     for algorithm in ALGORITHMS:
         check(make(algorithm), 200, f"{algorithm} after a change of keys")
-    for token in old:
-        check(token, 401, "a key that was taken back")
+    # Each waits up to a second, until the issuer may be asked again.
+    with ThreadPoolExecutor(len(old)) as together:
+        list(together.map(lambda token: check(token, 401, "a key that was taken back"), old))
 
 
 main()

@@ -3,7 +3,7 @@
 SWIFT ?= swift
 # Backtraces and profiles need lines. Types and variables would take long to write, and packages have neither.
 LINES_ONLY = -debug-info-format none -Xswiftc -gline-tables-only
-RELEASE = -c release --disable-index-store $(LINES_ONLY)
+RELEASE = -c release $(LINES_ONLY)
 # The optimiser spends a tenth of its time in malloc. This gives it huge pages and larger caches.
 BUILD = GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.tcache_count=4000:glibc.malloc.top_pad=67108864 $(SWIFT) build
 PRODUCT = $(CURDIR)/.build/release/gwnode

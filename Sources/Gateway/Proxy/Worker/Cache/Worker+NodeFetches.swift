@@ -14,6 +14,8 @@ extension Worker where E: ~Copyable {
     private static var pauseAfterRefusal: Nanoseconds { .seconds(10) }
     /// The same after an answer that perhaps not all can use who have waited for it.
     private static var pauseAfterAnswer: Nanoseconds { .milliseconds(100) }
+    /// For the first sign of a node, while clients get the stale answer.
+    private static var patienceInBackground: Nanoseconds { .seconds(1) }
     /// For which a connection to another node is kept.
     private static var keepAlive: Nanoseconds { .seconds(60) }
 
@@ -25,12 +27,14 @@ extension Worker where E: ~Copyable {
         guard nodeFetches < Self.mostNodeFetches,
             let question = writeQuestion(to: node, in: filling.scope, head, request, bytes)
         else { return false }
+        let isAwaited = stale?.servesWhileRevalidated(at: now) != true
+        let patience = isAwaited ? options.pauses.owner : max(options.pauses.owner, Self.patienceInBackground)
         let slot: Slot
         if let idle = takeIdle(node.backend, for: request) {
             slot = idle
             upstreams[slot].pointee.isReused = true
         } else {
-            let dialled = try? dial(node.backend, options.pauses.owner, for: request, after: node.greeting)
+            let dialled = try? dial(node.backend, patience, for: request, after: node.greeting)
             guard let dialled else { return false }
             slot = dialled
             upstreams[slot].pointee.longHead = keptRequests.hold(copyOf: question)
@@ -43,7 +47,7 @@ extension Worker where E: ~Copyable {
         nodeFetches += 1
         if upstream.pointee.isReused { sendQuestion(question, slot) } else { upstream.pointee.state = .nodeFetch }
         // To connect, too.
-        setTimer(.responseHead, upstream: slot, options.pauses.owner)
+        setTimer(.responseHead, upstream: slot, patience)
         return true
     }
 

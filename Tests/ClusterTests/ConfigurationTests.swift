@@ -4,6 +4,15 @@ import Testing
 
 extension ClusterTests {
     @Suite(SharedCluster()) struct ConfigurationTests {
+        /// With one, a failover after a kill takes 30 ms instead of 5. Only workers with epoll gain enough by it.
+        @Test func aNodeWithIoUringMapsNoRingForSubmit() throws {
+            let cluster = try SharedCluster.get()
+            for node in cluster.nodes where cluster.log(of: node.id).contains("engine io_uring") {
+                let maps = try readFile("/proc/\(try #require(node.process).pid)/maps", limit: 1 << 20)
+                #expect(!String(decoding: maps, as: UTF8.self).contains("[aio]"))
+            }
+        }
+
         @Test func sixMistakesGiveSixLinesAndChangeNothing() throws {
             let cluster = try SharedCluster.get()
             let before = try #require(cluster.status()).revision

@@ -62,6 +62,7 @@ package struct ProxyOptions: Sendable {
         var options = self
         (options.accessLog, options.custody, options.sharing) = (nil, nil, nil)
         options.limits = .desk
+        options.memory.hasSubmitRing = false
         return options
     }
 }

@@ -11,6 +11,9 @@ package struct MemoryLimits: Sendable {
     package var spareLarge: Int
     /// Responses that are compressed at once; further ones go out as they are.
     package var compressors: Int
+    /// Whether `EpollEngine` maps a ring for io_submit(2). The kernel takes 25 ms to free one, before it closes the sockets of a
+    /// killed process, and a failover waits for that.
+    var hasSubmitRing = true
 
     package init(
         relaxedBytes: Int = 64 << 20, spareTiny: Int = 1024, spareSmall: Int = 128, spareLarge: Int = 8,

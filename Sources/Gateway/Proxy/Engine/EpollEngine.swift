@@ -19,7 +19,7 @@ package struct EpollEngine: ~Copyable, Engine {
     var buffers: EngineBuffers
     var batch: SendBatch
     /// How the sends of a batch are made together; nil where the kernel can not do that.
-    let sends = clinux_sends_open()
+    let sends: OpaquePointer?
     private let wake: Int32
     private var isWoken = false
     private var budget = TurnBudget()
@@ -33,6 +33,7 @@ package struct EpollEngine: ~Copyable, Engine {
         self.capacity = capacity
         // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
         channels = calloc(capacity, MemoryLayout<Channel>.stride)!.bindMemory(to: Channel.self, capacity: capacity)
+        sends = memory.hasSubmitRing ? clinux_sends_open() : nil
         listeners = ListenerTable()
         buffers = EngineBuffers(memory)
         batch = SendBatch(firstBackend: UInt32(clients))

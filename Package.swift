@@ -98,7 +98,10 @@ let package = Package(
                 "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "Gateway", "Namespaces",
                 "NameServer", "Raft", "TLS", "Posix", "VirtualIP",
             ],
-            swiftSettings: test, linkerSettings: [.linkedLibrary(":libnghttp2.a")]),
+            swiftSettings: test,
+            linkerSettings: [
+                .linkedLibrary(":libnghttp2.a"), .unsafeFlags(["-use-ld=lld"], .when(configuration: .release)),
+            ]),
         .testTarget(
             name: "gwnodeTests", dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"],
             swiftSettings: test),

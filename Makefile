@@ -118,11 +118,11 @@ fuzz:
 	Tests/Fuzz/run-raft $(FUZZ_SECONDS)
 	Tests/Differential/run
 
-# What the Swift runtime keeps for ever would count as leaked. Simulated clusters have no threads, so few seeds will do there.
+# What the Swift runtime keeps for ever would count as leaked.
 sanitize:
 	ASAN_OPTIONS=detect_leaks=0 $(SWIFT) test $(LINES_ONLY) --sanitize=address --scratch-path .build-address \
 		--skip "ClusterTests|NetworkTests"
-	GWNODE_SEEDS=4 $(SWIFT) test $(LINES_ONLY) --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread \
+	$(SWIFT) test $(LINES_ONLY) --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread \
 		--skip "ClusterTests|NetworkTests"
 
 soak:

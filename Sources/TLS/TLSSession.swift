@@ -91,7 +91,7 @@ package final class TLSSession {
         plainBytes + (plainBytes / recordBytes + 1) * recordOverhead
     }
 
-    /// What the server has chosen of the offer.
+    /// The protocol that the server chose by ALPN.
     package var applicationProtocol: ApplicationProtocol? { link.applicationProtocol }
 
     /// The URIs in the certificate of the other end, once that is known.

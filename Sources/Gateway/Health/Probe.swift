@@ -55,7 +55,7 @@ struct Probe: ~Copyable {
         }
     }
 
-    /// What the backend is asked, once hands are shaken.
+    /// The request to send after the handshake; nil for a TCP check.
     private mutating func request() -> [UInt8]? {
         let host: String
         switch kind {

@@ -116,7 +116,7 @@ package struct ProxyPauses: Sendable {
     package var owner: Nanoseconds
     /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
     package var lull: Nanoseconds
-    /// In which whoever claims to be a node has to prove it and begin to ask.
+    /// Time that a peer has to prove that it is a node, and to begin its request.
     package var visitor: Nanoseconds
 
     package init(

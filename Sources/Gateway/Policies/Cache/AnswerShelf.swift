@@ -168,7 +168,7 @@ struct AnswerShelf: @unchecked Sendable {
         if resources[resource.hash] === resource {
             if let answer, !filling.isVoid {
                 change(resource) { $0.put(answer) }
-                // What they bring is older.
+                // Overdue requests would store an older response.
                 for other in resource.fillings where other.overdueAt + Filling.patience <= filling.overdueAt {
                     other.isVoid = true
                 }

@@ -24,7 +24,7 @@ struct CacheRules {
     /// - Parameter targets: of the route's upstreams.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: PlanMemory) {
         let behavior = route.behavior
-        // What was kept under another key is not for the same clients.
+        // Responses that were cached under another key must not be served.
         let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
         // Nodes that fetch for each other have to choose the same one.
         let codings = behavior.compression?.encodings ?? []

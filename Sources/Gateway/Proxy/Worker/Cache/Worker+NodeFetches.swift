@@ -150,7 +150,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// What the other node has made of the content. Its word is the last one, and not for clients.
+    /// How the other node compressed the body. It says so in the last field of that name, which clients do not get.
     private func compressionThere(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
     ) -> CompressionEffect? {

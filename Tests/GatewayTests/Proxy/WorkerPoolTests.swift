@@ -48,7 +48,7 @@ import Testing
         let one = try TestBackend(named: "one")
         let slow = try TestBackend { wire, backend in
             backend.record(try wire.message())
-            while backend.requests.count < 2 { usleep(500) }
+            guard backend.waitForRequests(2) else { return }
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nslow")
             _ = try wire.rest()
         }
@@ -83,7 +83,7 @@ import Testing
     @Test func drainClosesIdleClientsAndFinishesRequests() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
-            while backend.requests.count < 2 { usleep(500) }
+            guard backend.waitForRequests(2) else { return }
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlast")
         }
         let gateway = try TestGateway([backend.address])

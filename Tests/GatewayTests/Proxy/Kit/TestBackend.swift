@@ -96,10 +96,15 @@ final class TestBackend: Sendable {
     func go() { state.withLock { $0.mayGo = true } }
 
     /// Waits, at most twenty seconds, for the test to call `go`.
-    func waitForGo() -> Bool {
+    func waitForGo() -> Bool { wait { $0.mayGo } }
+
+    /// The same until so many requests are recorded.
+    func waitForRequests(_ count: Int) -> Bool { wait { $0.requests.count >= count } }
+
+    private func wait(until condition: (State) -> Bool) -> Bool {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
-            if state.withLock({ $0.mayGo }) { return true }
+            if condition(state.withLock { $0 }) { return true }
             usleep(500)
         }
         return false

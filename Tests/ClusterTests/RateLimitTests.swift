@@ -6,32 +6,57 @@ import Testing
 
 /// Asks again and again, and notes what a rate limit lets through.
 private final class LimitProbe: Sendable {
-    private let state = Mutex((admitted: 0, refused: 0, isStopping: false))
+    struct Counts {
+        var admitted = 0
+        var refused = 0
+        /// When the first admitted request was answered, and the last refused one sent.
+        var firstAdmitted = Instant.distantFuture
+        var lastRefused = Instant.zero
+    }
+
+    /// The former configuration answers the same path with 200, and without a limit.
+    static let admitted = 204
+
+    private let counts = Mutex(Counts())
+    private let isStopping = Atomic(false)
     private let thread = Mutex<Posix.Thread?>(nil)
 
     init(_ address: SocketAddress) throws {
         let thread = try Posix.Thread(name: "limited") { [self] in
-            while !state.withLock({ $0.isStopping }) { try? ask(address) }
+            while goesOn() { try? ask(address) }
         }
         self.thread.withLock { $0 = thread }
     }
 
+    /// After a pause: several times the limit is enough, and leaves processors to the nodes.
+    private func goesOn() -> Bool {
+        _ = poll(nil, 0, 2)
+        return !isStopping.load(ordering: .relaxed)
+    }
+
     private func ask(_ address: SocketAddress) throws {
-        var client = try BlockingClient(address, timeoutMilliseconds: 1000)
-        while !state.withLock({ $0.isStopping }) {
+        var client = try BlockingClient(address)
+        while goesOn() {
+            let sent = Instant.now()
             let status = try client.request("GET", "/limited", fields: ["X-Tenant": "a"]).status
-            state.withLock { state in
-                if status == 200 { state.admitted += 1 } else if status == 429 { state.refused += 1 }
+            counts.withLock { counts in
+                if status == Self.admitted {
+                    counts.admitted += 1
+                    counts.firstAdmitted = min(counts.firstAdmitted, .now())
+                } else if status == 429 {
+                    counts.refused += 1
+                    counts.lastRefused = sent
+                }
             }
         }
     }
 
-    var admitted: Int { state.withLock { $0.admitted } }
+    var present: Counts { counts.withLock { $0 } }
 
-    func stop() -> (admitted: Int, refused: Int) {
-        state.withLock { $0.isStopping = true }
-        thread.withLock { $0 }?.join()
-        return state.withLock { ($0.admitted, $0.refused) }
+    func stop() -> Counts {
+        isStopping.store(true, ordering: .relaxed)
+        thread.withLock { $0.take() }?.join()
+        return present
     }
 }
 
@@ -46,7 +71,7 @@ extension ClusterTests {
                 "routes: [",
                 with: """
                     rateLimits: [{ name: "tenant", requests: 200, per: "1s", by: "header:X-Tenant" }],
-                    routes: [{ path: "/limited", upstream: "round-robin", rateLimits: ["tenant"] },
+                    routes: [{ path: "/limited", respond: { status: \(LimitProbe.admitted) }, rateLimits: ["tenant"] },
                     """)
             let path = "\(cluster.directory)/limited.json5"
             try file.write(toFile: path, atomically: false, encoding: .utf8)
@@ -55,8 +80,8 @@ extension ClusterTests {
             for node in cluster.nodes {
                 let isServed = eventually {
                     var client = try? BlockingClient(node.proxy)
-                    return (try? client?.request("GET", "/limited", fields: ["X-Tenant": "b"]))?.status == 200
-                        ? true : nil
+                    let answer = try? client?.request("GET", "/limited", fields: ["X-Tenant": "b"])
+                    return answer?.status == LimitProbe.admitted ? true : nil
                 }
                 try #require(isServed == true)
             }
@@ -74,23 +99,28 @@ extension ClusterTests {
         private func measure(_ name: String, _ cluster: TestCluster, more: Double, _ event: () throws -> Void) throws {
             let begin = Instant.now()
             let probes = try probes(cluster)
-            func sum() -> Int { probes.reduce(0) { $0 + $1.admitted } }
-            #expect(eventually(within: .seconds(60)) { sum() >= 600 ? true : nil } == true)
+            defer { for probe in probes { _ = probe.stop() } }
+            func sum() -> Int { probes.reduce(0) { $0 + $1.present.admitted } }
+            func wait(for count: Int) {
+                let refused = probes.map(\.present.refused)
+                let isReached = eventually(within: .seconds(60)) {
+                    sum() >= count && zip(probes, refused).allSatisfy { $0.present.refused > $1 } ? true : nil
+                }
+                #expect(isReached == true, "\(probes.map(\.present))")
+            }
+            wait(for: 400)
             try event()
-            let before = sum()
-            #expect(eventually(within: .seconds(60)) { sum() >= before + 600 ? true : nil } == true)
+            wait(for: sum() + 400)
             let counts = probes.map { $0.stop() }
-            let seconds = (Instant.now() - begin).seconds
-            let admitted = Double(counts.reduce(0) { $0 + $1.admitted })
-            let limit = Self.burst + seconds * Self.perSecond
-            print(
-                "rate limit, \(name): \(admitted) of \(limit) in \(seconds) s, \(100 * admitted / limit) %, by client: \(counts)"
-            )
+            let admitted = Double(sum())
+            let most = Self.burst + (Instant.now() - begin).seconds * Self.perSecond
+            let usedUp = counts.map(\.lastRefused).max()! - counts.map(\.firstAdmitted).min()!
+            let least = Self.burst + usedUp.seconds * Self.perSecond
+            print("rate limit, \(name): \(admitted) admitted, of \(least) to \(most)")
             // Where threads wait for a processor, counts are told a little late.
-            #expect(admitted <= limit + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
+            #expect(admitted <= most + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
             // Of a second in which nobody could ask, everything comes as a burst.
-            #expect(admitted >= limit * 0.97, "\(counts)\n\(cluster.logs())")
-            #expect(counts.allSatisfy { $0.refused > 0 }, "\(counts)")
+            #expect(admitted >= least * 0.97, "\(counts)\n\(cluster.logs())")
         }
 
         @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {

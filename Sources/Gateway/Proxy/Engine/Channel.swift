@@ -97,9 +97,28 @@ struct Channel: BitwiseCopyable {
         return detached
     }
 
-    /// What has to be done first where a close alone does not end the connection.
+    mutating func finishConnecting(_ slot: Slot) -> Completion {
+        flags.remove(.connecting)
+        let code = Socket.pendingError(descriptor)
+        return code == 0 ? .connected(slot) : .connectFailed(slot, code: code)
+    }
+
     @inline(__always)
-    func endShared(_ manner: CloseManner) {
+    var unsentBytes: Int { Int(outbox.count) + Int(backlog.count) }
+
+    /// Has FIN follow what is unsent.
+    mutating func finishSending() {
+        if unsentBytes > 0 { flags.insert(.finishing) } else { shutdown(descriptor, Int32(SHUT_WR)) }
+    }
+
+    /// To be called before the descriptor is closed.
+    @inline(__always)
+    func prepareToClose(_ manner: CloseManner) {
+        switch manner {
+        case .orderly: break
+        case .reset: Socket.resetWhenClosed(descriptor)
+        }
+        // A close alone does not end a connection of which another process has a descriptor.
         guard flags.contains(.shared) else { return }
         switch manner {
         case .orderly: shutdown(descriptor, Int32(SHUT_RDWR))
@@ -116,6 +135,21 @@ struct Channel: BitwiseCopyable {
         if events & EPOLLRDHUP.rawValue != 0 { flags.formUnion([.readable, .ended]) }
         if events & EPOLLHUP.rawValue != 0 { flags.formUnion([.readable, .writable, .ended]) }
         if events & EPOLLERR.rawValue != 0 { flags.formUnion([.readable, .writable, .errored]) }
+    }
+
+    /// How much may be received behind what is unread.
+    var roomForMore: Int {
+        precondition(unread.count < Scratch.unreadCapacity, "more is wanted although no more can be held")
+        return min(Scratch.headCapacity, Scratch.unreadCapacity - Int(unread.count))
+    }
+
+    /// - Parameter more: `wantsMore` or nothing.
+    @inline(__always)
+    mutating func wantReceive(limit: Int, _ more: Flags) {
+        precondition(flags.contains(.open), "the slot is not open")
+        flags.subtract([.wantsMore, .watched])
+        flags.formUnion(more.union(.wantsReceive))
+        receiveLimit = UInt32(limit)
     }
 
     /// Whether a receive that was asked for can go on without a further event.

@@ -135,21 +135,14 @@ extension EpollEngine {
     }
 
     @inline(__always)
-    package func unsentBytes(_ slot: Slot) -> Int {
-        Int(channels[Int(slot.index)].outbox.count) + Int(channels[Int(slot.index)].backlog.count)
-    }
+    package func unsentBytes(_ slot: Slot) -> Int { channels[Int(slot.index)].unsentBytes }
 
     @inline(__always)
     package func hasRoomToSend(_ slot: Slot) -> Bool { channels[Int(slot.index)].backlog.isEmpty }
 
     package mutating func finishSending(_ slot: Slot) {
         settle(slot)
-        let channel = channels + Int(slot.index)
-        if unsentBytes(slot) > 0 {
-            channel.pointee.flags.insert(.finishing)
-        } else {
-            shutdown(channel.pointee.descriptor, Int32(SHUT_WR))
-        }
+        channels[Int(slot.index)].finishSending()
     }
 
     package mutating func close(_ slot: Slot, _ manner: CloseManner) {
@@ -157,11 +150,7 @@ extension EpollEngine {
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
         channel.pointee.flags.remove(.closesWhenSent)
         settle(slot)
-        switch manner {
-        case .orderly: break
-        case .reset: Socket.resetWhenClosed(channel.pointee.descriptor)
-        }
-        channel.pointee.endShared(manner)
+        channel.pointee.prepareToClose(manner)
         release(slot, channel)
     }
 
@@ -177,7 +166,7 @@ extension EpollEngine {
 
     private mutating func release(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) {
         if channel.pointee.splice != 0 { splices.end(Int(channel.pointee.splice), channels) }
-        channel.pointee.endShared(.orderly)
+        channel.pointee.prepareToClose(.orderly)
         _ = Glibc.close(channel.pointee.descriptor)
         channel.pointee.generation &+= 1
         channel.pointee.sendError = 0

@@ -191,27 +191,19 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     private mutating func finishConnecting(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
-        guard channel.pointee.flags.contains(.writable) else { return nil }
-        channel.pointee.flags.remove(.connecting)
-        let code = Socket.pendingError(channel.pointee.descriptor)
-        return code == 0 ? .connected(slot) : .connectFailed(slot, code: code)
+        channel.pointee.flags.contains(.writable) ? channel.pointee.finishConnecting(slot) : nil
     }
 
     @inline(__always)
     package mutating func receive(_ slot: Slot, limit: Int) { wantReceive(slot, limit, []) }
 
     package mutating func receiveMore(_ slot: Slot) {
-        let held = Int(channels[Int(slot.index)].unread.count)
-        precondition(held < Scratch.unreadCapacity, "more is wanted although no more can be held")
-        wantReceive(slot, min(Scratch.headCapacity, Scratch.unreadCapacity - held), .wantsMore)
+        wantReceive(slot, channels[Int(slot.index)].roomForMore, .wantsMore)
     }
 
     private mutating func wantReceive(_ slot: Slot, _ limit: Int, _ more: Channel.Flags) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.isSuperset(of: .open), "the slot is not open")
-        channel.pointee.flags.remove(.wantsMore)
-        channel.pointee.flags.formUnion(more.union(.wantsReceive))
-        channel.pointee.receiveLimit = UInt32(limit)
+        channel.pointee.wantReceive(limit: limit, more)
         if channel.pointee.canReceive { enqueue(slot.index, channel) }
     }
 

@@ -22,20 +22,9 @@ extension RingEngine {
         channel.pointee.flags = flags
     }
 
-    func finishConnecting(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
-        channel.pointee.flags.remove(.connecting)
-        let code = Socket.pendingError(channel.pointee.descriptor)
-        return code == 0 ? .connected(slot) : .connectFailed(slot, code: code)
-    }
-
     package mutating func finishSending(_ slot: Slot) {
         settle(slot)
-        let channel = channels + Int(slot.index)
-        if unsentBytes(slot) > 0 {
-            channel.pointee.flags.insert(.finishing)
-        } else {
-            shutdown(channel.pointee.descriptor, Int32(SHUT_WR))
-        }
+        channels[Int(slot.index)].finishSending()
     }
 
     package mutating func close(_ slot: Slot, _ manner: CloseManner) {
@@ -44,14 +33,10 @@ extension RingEngine {
         channel.pointee.flags.remove(.closesWhenSent)
         settle(slot)
         if channel.pointee.flags.contains(.closing) { return }
-        switch manner {
-        case .orderly: break
-        case .reset: Socket.resetWhenClosed(channel.pointee.descriptor)
-        }
         if channel.pointee.splice != 0 { splices.end(Int(channel.pointee.splice), channels) }
         reserve(RingEngine.closingEntries)
         cancelAll(slot.index, channel)
-        channel.pointee.endShared(manner)
+        channel.pointee.prepareToClose(manner)
         clinux_ring_close_descriptor(ring, channel.pointee.descriptor, RingTag.none.raw)
         channel.pointee.flags = channel.pointee.flags.intersection([.queued, .sending]).union(.closing)
         enqueue(slot.index, channel)

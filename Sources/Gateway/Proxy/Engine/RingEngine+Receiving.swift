@@ -11,17 +11,12 @@ extension RingEngine {
     package mutating func receive(_ slot: Slot, limit: Int) { wantReceive(slot, limit, []) }
 
     package mutating func receiveMore(_ slot: Slot) {
-        let held = Int(channels[Int(slot.index)].unread.count)
-        precondition(held < Scratch.unreadCapacity, "more is wanted although no more can be held")
-        wantReceive(slot, min(Scratch.headCapacity, Scratch.unreadCapacity - held), .wantsMore)
+        wantReceive(slot, channels[Int(slot.index)].roomForMore, .wantsMore)
     }
 
     private mutating func wantReceive(_ slot: Slot, _ limit: Int, _ more: Channel.Flags) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.contains(.open), "the slot is not open")
-        channel.pointee.flags.subtract([.wantsMore, .watched])
-        channel.pointee.flags.formUnion(more.union(.wantsReceive))
-        channel.pointee.receiveLimit = UInt32(limit)
+        channel.pointee.wantReceive(limit: limit, more)
         let hasBytes = !channel.pointee.unread.isEmpty && more.isEmpty
         if hasBytes || channel.pointee.receiveError != 0 || channel.pointee.flags.contains(.readable) {
             enqueue(slot.index, channel)

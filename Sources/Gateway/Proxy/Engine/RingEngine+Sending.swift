@@ -148,7 +148,5 @@ extension RingEngine {
     package func hasRoomToSend(_ slot: Slot) -> Bool { channels[Int(slot.index)].backlog.isEmpty }
 
     @inline(__always)
-    package func unsentBytes(_ slot: Slot) -> Int {
-        Int(channels[Int(slot.index)].outbox.count) + Int(channels[Int(slot.index)].backlog.count)
-    }
+    package func unsentBytes(_ slot: Slot) -> Int { channels[Int(slot.index)].unsentBytes }
 }

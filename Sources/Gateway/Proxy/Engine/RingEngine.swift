@@ -181,7 +181,7 @@ package struct RingEngine: ~Copyable, Engine {
             guard isCurrent(tag, channel) else { return nil }
             channel.pointee.flags.remove(.pollsOutput)
             channel.pointee.flags.insert(.writable)
-            if channel.pointee.flags.contains(.connecting) { return finishConnecting(Slot(tag.index), channel) }
+            if channel.pointee.flags.contains(.connecting) { return channel.pointee.finishConnecting(Slot(tag.index)) }
             enqueue(tag.index, channel)
             return nil
         case .pollEnd:

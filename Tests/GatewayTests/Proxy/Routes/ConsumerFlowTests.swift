@@ -1,5 +1,6 @@
 import Gateway
 import Posix
+import Synchronization
 import Testing
 
 /// Routes for consumers, who show a key or a password.
@@ -100,6 +101,26 @@ import Testing
             #expect(seen["X-Consumer-Name"] == "mobile" && seen["X-A"] == "1" && seen.text == "hello")
             #expect(seen["Authorization"] == nil, "the password is nobody else's business")
         }
+    }
+
+    @Test func aPasswordIsEnoughBesideATokenThatNewKeysShowToBeForged() throws {
+        let (old, new) = (TestIssuer(id: "old"), TestIssuer(id: "new"))
+        let published = Mutex(old.keys)
+        let issuer = try TestBackend(answering: { _ in
+            let text = published.withLock { $0 }
+            return "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"
+        })
+        let settings = TokenSettings(keys: .url("http://\(issuer.address)/"), algorithms: [.hs256])
+        let (gateway, backend) = try gateway(
+            RouteBehavior(auth: [.basic, .provider("accounts")]),
+            providers: [AuthProvider(name: "accounts", .token(settings))])
+        let client = try gateway.connect()
+        #expect(try client.get(fields: "Authorization: Bearer \(old.token("\"sub\": \"anna\""))\r\n").status == 200)
+        published.withLock { $0 = new.keys }
+        let forged = TestIssuer(id: "new", secret: Array("another secret that is long enough".utf8))
+        let fields = "Authorization: Bearer \(forged.token("\"sub\": \"anna\""))\r\n" + basic("mobile:pass:wörd")
+        #expect(try client.get(fields: fields).status == 200)
+        #expect(backend.requests.last?["X-Consumer-Name"] == "mobile")
     }
 
     /// What was right a moment ago is so no more once the password is another one, or its consumer is gone.

@@ -140,6 +140,9 @@ extension Worker where E: ~Copyable {
             case .invalid: break
             }
         }
+        // The token may have turned out invalid with the new keys.
+        if request.pointee.hasAskedIssuer { verdict = .unknown }
+        request.pointee.hasAskedIssuer = ignorant != nil
         guard let ignorant else { return request.pointee.hasIssuerFailed ? .unverifiable : .impostor }
         if tokenKeys.want(ignorant, for: beginPause(request)) { return .waits }
         request.pointee.wait = Request.Wait()

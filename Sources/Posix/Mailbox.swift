@@ -1,6 +1,7 @@
+import Glibc
 import Synchronization
 
-/// A bounded queue into one thread. Any thread posts; the owner polls `descriptor` and drains.
+/// A bounded queue into one thread. Any thread posts; the owner waits, or polls `descriptor`, and drains.
 package final class Mailbox<Message: Sendable>: Sendable {
     private struct Waiting {
         var messages: [Message] = []
@@ -28,6 +29,11 @@ package final class Mailbox<Message: Sendable>: Sendable {
         return true
     }
 
+    /// For a message that must not be dropped: returns when there was room for it.
+    package func insist(on message: Message) {
+        while !post(message) { sched_yield() }
+    }
+
     /// Like `post`, but the owner may sleep on until `wakeOwner`, so that it takes many messages at once.
     @discardableResult
     package func postQuietly(_ message: Message) -> Bool {
@@ -45,6 +51,13 @@ package final class Mailbox<Message: Sendable>: Sendable {
             return !waiting.isSignalled && !waiting.messages.isEmpty
         }
         if isNeeded { wake.signal() }
+    }
+
+    /// Returns when a message waits, at `deadline`, or earlier.
+    package func wait(until deadline: Instant = .distantFuture) {
+        var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        let pause = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
+        _ = poll(&waiting, 1, Int32(pause))
     }
 
     /// Takes everything that waits, in the order in which it was posted.

@@ -27,6 +27,20 @@ import Testing
         #expect(isReadable(mailbox.descriptor))
     }
 
+    @Test func whoInsistsGetsInWhenThereIsRoom() throws {
+        let mailbox = try Mailbox<Int>(capacity: 1)
+        let thread = try Thread(name: "post") {
+            for number in 0..<20 { mailbox.insist(on: number) }
+        }
+        var received: [Int] = []
+        while received.last != 19 {
+            mailbox.wait()
+            received += mailbox.drain()
+        }
+        thread.join()
+        #expect(received == Array(0..<20))
+    }
+
     @Test func quietMessagesWaitForTheWakingOrForLouderOnes() throws {
         let mailbox = try Mailbox<Int>(capacity: 10)
         mailbox.wakeOwner()

@@ -95,10 +95,9 @@ package final class DiskThread<D: Disk>: Sendable {
     private func run<Item: Sendable>(
         _ mailbox: Mailbox<Item>, _ perform: ([Item]) throws(StorageError) -> Bool
     ) {
-        var poll = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
         var isGoing = true
         while isGoing {
-            _ = Glibc.poll(&poll, 1, -1)
+            mailbox.wait()
             let items = mailbox.drain()
             if hasFailed.load(ordering: .acquiring) { return }
             do throws(StorageError) {

@@ -33,9 +33,8 @@ package final class Resolver: Sendable {
         let requests = try Mailbox<Request>(capacity: Self.capacity)
         self.requests = requests
         let thread = try Thread(name: "resolver", stackBytes: 512 << 10) {
-            var poll = pollfd(fd: requests.descriptor, events: Int16(POLLIN), revents: 0)
             while true {
-                _ = Glibc.poll(&poll, 1, -1)
+                requests.wait()
                 for request in requests.drain() {
                     switch request {
                     case .resolve(let address): deliver(Self.answer(address, by: lookUp))

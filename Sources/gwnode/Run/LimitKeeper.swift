@@ -1,5 +1,4 @@
 import Gateway
-import Glibc
 import Posix
 import Raft
 import Synchronization
@@ -43,7 +42,7 @@ final class LimitKeeper: Sendable {
 
     /// Tells the others what they do not know yet, and ends; requests go on by what this node knows.
     func stop() {
-        while !events.post(.stop) { sched_yield() }
+        events.insist(on: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
@@ -59,7 +58,7 @@ final class LimitKeeper: Sendable {
             }
         }
         while true {
-            wait(until: agent.nextDeadline)
+            events.wait(until: agent.nextDeadline)
             let now = Instant.now()
             for event in events.drain() {
                 switch event {
@@ -82,12 +81,6 @@ final class LimitKeeper: Sendable {
             }
             carryOut(agent.turn(at: now))
         }
-    }
-
-    private func wait(until deadline: Instant) {
-        var waiting = pollfd(fd: events.descriptor, events: Int16(POLLIN), revents: 0)
-        let pause = deadline == .distantFuture ? -1 : Int32(min((deadline - .now()).milliseconds.rounded(.up), 60_000))
-        _ = poll(&waiting, 1, pause)
     }
 }
 

@@ -52,12 +52,12 @@ package final class AdminServer: Sendable {
     /// Leaves new connections to another process, for good; those that are there are answered yet.
     package func leaveToNewProcess() {
         isLeft.store(true, ordering: .releasing)
-        while !mailbox.post(.leave) { sched_yield() }
+        mailbox.insist(on: .leave)
     }
 
     /// Closes all connections and waits for the thread to end.
     package func stop() {
-        while !mailbox.post(.stop) { sched_yield() }
+        mailbox.insist(on: .stop)
         thread.join()
         if !isLeft.load(ordering: .acquiring) { listener.remove() }
     }

@@ -20,7 +20,7 @@ enum ControlLoop {
 
     static let mailboxCapacity = 16_384
     /// How often the other nodes are told how this one is, and unanswered proposals are made again.
-    static let beatMilliseconds = 250.0
+    static let beat = Nanoseconds.milliseconds(250)
     /// From the end of one turn to the beginning of the next.
     static let turnPauseMilliseconds: Int32 = 2
 
@@ -31,11 +31,9 @@ enum ControlLoop {
         _ certificates: CertificateKeeper, _ services: NodeServices,
         tellWatchers: () -> Void
     ) {
-        var waiting = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
         while true {
             let deadline = min(proposals.nextDeadline, serving.nextDeadline, services.liveBoard.nextDeadline)
-            let pause = (deadline - .now()).milliseconds.rounded(.up)
-            _ = poll(&waiting, 1, Int32(min(pause, beatMilliseconds)))
+            mailbox.wait(until: min(deadline, .now() + beat))
             var hasNews = false
             let events = mailbox.drain()
             for event in events {

@@ -35,7 +35,7 @@ final class PasswordChecker: Sendable {
     /// To be called when nobody asks any more.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
-        while !events.post(.stop) { sched_yield() }
+        events.insist(on: .stop)
         thread.join()
     }
 
@@ -44,10 +44,7 @@ final class PasswordChecker: Sendable {
         _ = clinux_set_thread_nice(Self.nice)
         var queue = PasswordQueue()
         while true {
-            if queue.next == nil {
-                var waiting = pollfd(fd: events.descriptor, events: Int16(POLLIN), revents: 0)
-                _ = poll(&waiting, 1, -1)
-            }
+            if queue.next == nil { events.wait() }
             if !take(into: &queue, tell) { return }
             guard let check = queue.next else { continue }
             let isRight = check.isRight

@@ -44,7 +44,7 @@ package final class KeyFetcher: Sendable {
     /// To be called when nobody asks any more.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
-        while !events.post(.stop) { sched_yield() }
+        events.insist(on: .stop)
         thread.join()
     }
 
@@ -69,10 +69,7 @@ package final class KeyFetcher: Sendable {
         var agent = KeyAgent()
         var shelf = KeyShelf()
         while true {
-            var waiting = pollfd(fd: events.descriptor, events: Int16(POLLIN), revents: 0)
-            let deadline = agent.nextDeadline
-            let pause = deadline == .distantFuture ? 60_000 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
-            _ = poll(&waiting, 1, Int32(pause))
+            events.wait(until: agent.nextDeadline)
             let now = Instant.now()
             for event in events.drain() {
                 switch event {

@@ -33,8 +33,8 @@ compile_tls() {
 compile_http() {
     local name=$1 sources
     shift
-    # What begins traces draws their numbers. The client of control threads needs more than parsers do.
-    mapfile -t sources < <(find Sources/Gateway/HTTP Sources/Gateway/Balance/RandomSource.swift \
+    # The client of control threads needs more than parsers do.
+    mapfile -t sources < <(find Sources/Gateway/HTTP \
         Sources/Gateway/Names/{DNSQuestion,DNSReader,DNSReply,ResolverFiles}.swift \
         -name '*.swift' -not -path '*/HTTP/Client/*')
     swiftc "${swift_flags[@]}" -module-name "$name" "$@" "${sources[@]}" -c -o "$compiled/$name.o"

@@ -18,7 +18,7 @@ package final class MemoryDisk: Disk {
         /// The last write arrives without the sectors whose bit is set, counted from its first one.
         case missingSectors(UInt64)
         /// Each sector of each write, and each change of a name, arrives or does not.
-        case drawn(SplitMix64)
+        case drawn(RandomSource)
     }
 
     private let state: Mutex<DiskState>
@@ -264,7 +264,7 @@ private struct DiskState {
     }
 
     mutating func losePower(_ tear: MemoryDisk.Tear, renamesArrived: Bool) {
-        var drawn = SplitMix64(seed: 0)
+        var drawn = RandomSource(seed: 0)
         if case .drawn(let random) = tear { drawn = random }
         for position in inodes.indices where !inodes[position].unsynced.isEmpty {
             keep(tear, of: position, &drawn)
@@ -280,7 +280,7 @@ private struct DiskState {
         names = durableNames
     }
 
-    private mutating func keep(_ tear: MemoryDisk.Tear, of position: Int, _ drawn: inout SplitMix64) {
+    private mutating func keep(_ tear: MemoryDisk.Tear, of position: Int, _ drawn: inout RandomSource) {
         guard let last = inodes[position].unsynced.last else { return }
         switch tear {
         case .nothingWritten: break

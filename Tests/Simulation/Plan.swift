@@ -75,7 +75,7 @@ package struct Plan: Sendable {
 
     package init(seed: UInt64) {
         self.seed = seed
-        var random = SplitMix64(seed: seed)
+        var random = RandomSource(seed: seed)
         func pick<Value>(_ values: [Value]) -> Value { values[Int(random.next() % UInt64(values.count))] }
         nodes = pick([3, 3, 5])
         lost = pick([0, 0, 10, 100, 300])

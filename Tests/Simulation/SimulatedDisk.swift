@@ -97,12 +97,12 @@ struct SimulatedDisk {
     }
 
     /// The next operation of the disk fails, or one soon after it.
-    func failSoon(_ random: inout SplitMix64) {
+    func failSoon(_ random: inout RandomSource) {
         memory.fail(after: Int(random.next() % 4), dropsPages: random.next() % 2 == 0)
     }
 
     /// Ends the process between any two operations of the disk: some jobs are done, one is done in part.
-    mutating func crash(_ crash: Crash, _ random: inout SplitMix64) {
+    mutating func crash(_ crash: Crash, _ random: inout RandomSource) {
         let whole = Int(random.next() % UInt64(pending.count + 1))
         for _ in 0..<whole where !storage.hasFailed { _ = try? finish(upTo: 1) }
         interruptFirst(&random)
@@ -113,11 +113,11 @@ struct SimulatedDisk {
         snapshotUnderWay = nil
         switch crash {
         case .process: break
-        case .power: memory.losePower(.drawn(SplitMix64(seed: random.next())))
+        case .power: memory.losePower(.drawn(RandomSource(seed: random.next())))
         }
     }
 
-    private mutating func interrupt(_ snapshot: Snapshot, _ random: inout SplitMix64) {
+    private mutating func interrupt(_ snapshot: Snapshot, _ random: inout RandomSource) {
         memory.stop(after: Int(random.next() % 8))
         storage.saveInterrupted(snapshot)
         memory.goOn()
@@ -128,7 +128,7 @@ struct SimulatedDisk {
         }
     }
 
-    private mutating func interruptFirst(_ random: inout SplitMix64) {
+    private mutating func interruptFirst(_ random: inout RandomSource) {
         guard let first = pending.first, !storage.hasFailed else { return }
         let operations = Self.operationsOfJobs[Int(random.next() % 2)]
         memory.stop(after: Int(random.next() % operations))
@@ -162,7 +162,7 @@ struct SimulatedDisk {
     }
 
     /// Opens the storage as a new process does; that may be ended at any operation in its turn, or fail there.
-    mutating func start(founding: Membership, interrupted: Bool, _ random: inout SplitMix64) -> Start {
+    mutating func start(founding: Membership, interrupted: Bool, _ random: inout RandomSource) -> Start {
         if interrupted {
             let operations = Int(random.next() % 12)
             if random.next() % 2 == 0 { memory.stop(after: operations) } else { memory.fail(after: operations) }
@@ -174,7 +174,7 @@ struct SimulatedDisk {
             if case .damaged = error, isRotten { return .refused(error) }
             guard interrupted else { return .wrong("refuses to start: \(error)") }
             memory.goOn()
-            if random.next() % 2 == 0 { memory.losePower(.drawn(SplitMix64(seed: random.next()))) }
+            if random.next() % 2 == 0 { memory.losePower(.drawn(RandomSource(seed: random.next()))) }
             return .interrupted
         }
         memory.goOn()
@@ -190,7 +190,7 @@ struct SimulatedDisk {
     }
 
     /// Flips a bit of one of the files, while no process runs; often one of those that were written last.
-    mutating func rot(_ random: inout SplitMix64) {
+    mutating func rot(_ random: inout RandomSource) {
         isRotten = true
         if random.next() % 2 == 0, let newest = memory.newestWrite {
             let offset = newest.range.lowerBound + Int(random.next() % UInt64(newest.range.count))

@@ -39,7 +39,7 @@ package struct Simulation {
     }
 
     let plan: Plan
-    var random: SplitMix64
+    var random: RandomSource
     /// True time, in nanoseconds since the beginning.
     var time: UInt64 = 0
     var queue = EventQueue<Event>()
@@ -53,7 +53,7 @@ package struct Simulation {
 
     package init(_ plan: Plan, recording: Bool = false) {
         self.plan = plan
-        random = SplitMix64(seed: plan.seed ^ 0x5EED)
+        random = RandomSource(seed: plan.seed ^ 0x5EED)
         let founders = Membership(voters: (1...UInt64(plan.nodes)).map { NodeID($0) })
         nodes = []
         for number in 1...UInt64(plan.nodes) {

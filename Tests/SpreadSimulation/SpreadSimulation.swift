@@ -47,7 +47,7 @@ package struct SpreadSimulation {
 
     let seed: UInt64
     let addresses: [IPAddress]
-    var random: SplitMix64
+    var random: RandomSource
     var time: UInt64 = 0
     var sequence: UInt64 = 0
     var queue: [(at: UInt64, number: UInt64, event: Event)] = []
@@ -68,7 +68,7 @@ package struct SpreadSimulation {
 
     package init(seed: UInt64) {
         self.seed = seed
-        var random = SplitMix64(seed: seed)
+        var random = RandomSource(seed: seed)
         let size = [3, 3, 5][Int(random.next() % 3)]
         founders = size
         let addresses = (0..<(2 + random.next() % 4)).map { IPAddress(v4: 0x0a00_0064 + UInt32($0)) }

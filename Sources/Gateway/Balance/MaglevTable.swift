@@ -1,3 +1,5 @@
+import Posix
+
 /// Consistent hashing with an even spread and one array access a lookup (Eisenbud et al., "Maglev", NSDI 2016,
 /// section 3.4). The same choices in any order give the same table on every node, so a client keeps its backend
 /// when another gateway takes over; one choice more or less moves few of the others' slots.

@@ -10,7 +10,7 @@ import Posix
 /// (Replication.swift); `ready` hands it out to be applied.
 package struct Raft: Hashable, Sendable {
     let settings: Settings
-    var random: SplitMix64
+    var random: RandomSource
     /// The latest instant that the core was told.
     var now: Instant
 
@@ -62,7 +62,7 @@ package struct Raft: Hashable, Sendable {
         _ settings: Settings, recovered: RecoveredState, continuing continuation: Continuation? = nil, at now: Instant
     ) {
         self.settings = settings
-        random = SplitMix64(seed: settings.seed)
+        random = RandomSource(seed: settings.seed)
         boot = settings.seed
         self.now = now
         hardState = recovered.hardState

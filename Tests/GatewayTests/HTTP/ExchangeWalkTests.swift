@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 import Testing
 
 /// Random walks through connections and their requests: whatever client and backend do, in whatever order, what the worker is

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 import Testing
 
 /// Which of two attempts at a request goes on.

@@ -253,7 +253,7 @@ struct NodeStorageTests {
                     id: .init(2), hardState: nil, snapshot: nil, entries: entries(5...7, term: 2))
                 let isDone = (try? storage.persist([replacing])) != nil
                 crashing.goOn()
-                crashing.losePower(.drawn(SplitMix64(seed: seed)))
+                crashing.losePower(.drawn(RandomSource(seed: seed)))
                 var found = StorageScript.Content()
                 _ = try open(crashing, into: &found)
                 #expect(found.entries == new || !isDone && found.entries == first.entries)
@@ -271,7 +271,7 @@ struct NodeStorageTests {
                 disk.stop(after: operation)
                 _ = play(on: disk)
                 disk.goOn()
-                disk.losePower(.drawn(SplitMix64(seed: seed)))
+                disk.losePower(.drawn(RandomSource(seed: seed)))
                 var content = StorageScript.Content()
                 _ = try open(disk, into: &content)
                 guard let snapshot = content.snapshot else { continue }

@@ -16,7 +16,7 @@ struct FrameTests {
     @Test(arguments: 0..<MessageSamples.kinds)
     func everyMessageComesBackAsItWas(kind: Int) throws {
         for seed in 0..<200 as Range<UInt64> {
-            var samples = MessageSamples(random: SeededRandom(seed: seed))
+            var samples = MessageSamples(random: RandomSource(seed: seed))
             let sent = FrameBody.message(samples.message(kind: kind))
             let received = try FrameBody.decode(try #require(try body(sent.encoded())))
             #expect(received == sent, "seed \(seed)")
@@ -26,7 +26,7 @@ struct FrameTests {
     /// The short way has the same bytes, and takes no others.
     @Test func plainHeartbeatsTravelLikeAnyMessage() throws {
         for seed in 0..<2000 as Range<UInt64> {
-            var samples = MessageSamples(random: SeededRandom(seed: seed))
+            var samples = MessageSamples(random: RandomSource(seed: seed))
             let message = samples.message(kind: seed % 2 == 0 ? 4 : 5)
             let bytes = FrameBody.message(message).encoded()
             var parser = FrameParser()
@@ -104,7 +104,7 @@ struct FrameTests {
 
     @Test func noBytesMakeTheDecoderTrap() {
         for seed in 0..<3000 as Range<UInt64> {
-            var samples = MessageSamples(random: SeededRandom(seed: seed))
+            var samples = MessageSamples(random: RandomSource(seed: seed))
             _ = try? FrameBody.decode(samples.bytes(upTo: 200))
             // A good message with a few bytes changed gets further into the decoder.
             var bytes = Array(

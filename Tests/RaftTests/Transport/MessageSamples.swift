@@ -3,7 +3,7 @@ import Raft
 
 /// Messages of every kind with random content, from a seed.
 struct MessageSamples {
-    var random: SeededRandom
+    var random: RandomSource
 
     static let kinds = 19
 
@@ -121,20 +121,5 @@ struct MessageSamples {
             .refused(.notLeader(leader: node())),
         ][
             Int(random.next() % 4)]
-    }
-}
-
-/// SplitMix64 (Steele, Lea, Flood 2014).
-struct SeededRandom: RandomNumberGenerator {
-    private var state: UInt64
-
-    init(seed: UInt64) { state = seed }
-
-    mutating func next() -> UInt64 {
-        state &+= 0x9e37_79b9_7f4a_7c15
-        var mixed = state
-        mixed = (mixed ^ (mixed >> 30)) &* 0xbf58_476d_1ce4_e5b9
-        mixed = (mixed ^ (mixed >> 27)) &* 0x94d0_49bb_1331_11eb
-        return mixed ^ (mixed >> 31)
     }
 }

@@ -1,3 +1,5 @@
+import Posix
+
 /// The number that a request is found again by, and the trace that it belongs to, as they go on to the backend.
 package struct RequestTrace {
     package enum Identity: Hashable {

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 import Testing
 
 @Suite struct LineDifferenceTests {

@@ -1,5 +1,6 @@
 import CNGHTTP2
 import Gateway
+import Posix
 import Testing
 
 /// Compressed heads (RFC 7541). libnghttp2 is the other end.

@@ -1,5 +1,6 @@
 import CNGHTTP2
 import Gateway
+import Posix
 import Testing
 
 /// Which heads are taken (RFC 9113 section 8). libnghttp2 judges the same ones.

@@ -90,7 +90,7 @@ let package = Package(
         .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: test),
         .testTarget(
             name: "VirtualIPTests",
-            dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP"],
+            dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP"],
             swiftSettings: test),
         .testTarget(
             name: "GatewayTests",

@@ -1,4 +1,5 @@
 import TLS
+import VirtualIP
 
 /// What the workers of a node have done, upstream by upstream left out.
 extension NodeMetrics {

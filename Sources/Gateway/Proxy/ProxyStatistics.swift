@@ -1,5 +1,6 @@
 import Synchronization
 import TLS
+import VirtualIP
 
 /// What one worker, or all of them together, have done since the start.
 package struct ProxyStatistics: Hashable, Sendable {

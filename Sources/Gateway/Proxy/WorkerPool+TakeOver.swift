@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Synchronization
+import VirtualIP
 
 /// Sockets and connections that go from one process of this machine to the next.
 extension WorkerPool {

@@ -24,4 +24,9 @@ package struct ArrivingConnection: Sendable {
         self.local = local
         self.peer = peer
     }
+
+    init(resuming repaired: RepairedSocket) throws(SystemError) {
+        let socket = DetachedSocket(descriptor: try repaired.resume().take(), unread: [])
+        self.init(socket, local: repaired.image.local, peer: repaired.image.peer)
+    }
 }

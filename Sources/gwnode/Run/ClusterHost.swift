@@ -43,24 +43,19 @@ final class ClusterHost: ConsensusHost {
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
     /// Nil where connections can not go along when addresses move.
-    private let importer: ConnectionImporter?
-    /// Nil where connections end with the machine.
-    private let recovery: ConnectionRecovery?
+    private let migration: ConnectionMigration?
     private let limits: LimitKeeper
     private let encryptionKeys: EncryptionKeyInbox
     private let tokenKeys: KeyFetcher
 
     init(
         on node: RaftNode<ClusterHost>, virtualIP: any AddressKeeper, noticeKey: NoticeKey, view: SharedClusterView,
-        supplement: OwnSupplement,
-        mover: AddressMover, importer: ConnectionImporter?,
-        recovery: ConnectionRecovery?, limits: LimitKeeper, encryptionKeys: EncryptionKeyInbox,
-        tokenKeys: KeyFetcher
+        supplement: OwnSupplement, mover: AddressMover, migration: ConnectionMigration?, limits: LimitKeeper,
+        encryptionKeys: EncryptionKeyInbox, tokenKeys: KeyFetcher
     ) {
         self.node = node
         self.mover = mover
-        self.importer = importer
-        self.recovery = recovery
+        self.migration = migration
         self.limits = limits
         self.encryptionKeys = encryptionKeys
         self.tokenKeys = tokenKeys
@@ -124,7 +119,7 @@ final class ClusterHost: ConsensusHost {
             node.spare(spared)
         }
         // Before others see what is held, who may act on it.
-        recovery?.turn(turn, held: virtualIP.held, node)
+        migration?.turn(turn, held: virtualIP.held)
         view.publish(
             ClusterView(
                 state: state.cluster, raft: turn.raft, connected: turn.connected,
@@ -236,40 +231,19 @@ final class ClusterHost: ConsensusHost {
                 let supplement = try NodeSupplement(decoding: note)
                 supplements[node] = supplement
                 if sightings[node]?.report.pid == supplement.pid { sightings[node]?.supplement = supplement }
-            case nil: received(try MigrationNote(decoding: note), from: node)
+            case nil: migration?.received(try MigrationNote(decoding: note), from: node)
             }
         } catch {
             Log.debug("a note of node \(node) can not be read: \(error)")
         }
     }
 
-    private func received(_ note: MigrationNote, from node: NodeID) {
-        switch note {
-        case .offer(let offer):
-            importer?.offered(offer, by: node)
-            recovery?.rebuilder.moved(offer, by: node)
-        case .taken(let move, let count): mover.exporter?.answered(move: move, by: node, taken: count)
-        case .withdrawn(let move): importer?.withdrawn(move: move, by: node)
-        case .shared(let records): recovery?.rebuilder.shared(records, by: node)
-        case .abandoned(let records): recovery?.rebuilder.abandoned(records, by: node)
-        }
-    }
-
     func received(visitor: Int32, _ word: UInt64) { mover.workers.serveNode(on: visitor, listener: word) }
-
-    /// `nextHolder` has these connections, whose addresses it is about to get. Should its machine die before it shares them, this
-    /// node knows them.
-    func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
-        recovery?.rebuilder.carried(images, to: nextHolder)
-    }
-
-    /// The connections to `addresses` go on here.
-    func keep(connectionsTo addresses: Set<IPAddress>) { recovery?.rebuilder.stayed(at: addresses) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) {
         needsLease = virtualIP.canHold && !addresses.isEmpty
         virtualIP.configure(addresses: addresses, ports: ports)
-        importer?.serve(addresses: addresses, ports: ports)
+        migration?.serve(addresses: addresses, ports: ports)
     }
 
     func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }

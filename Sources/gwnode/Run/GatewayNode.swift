@@ -19,8 +19,7 @@ final class GatewayNode: Sendable {
     let names: NameService
     let raft: RaftNode<ClusterHost>
     let mover: AddressMover
-    let importer: ConnectionImporter?
-    let recovery: ConnectionRecovery?
+    let migration: ConnectionMigration?
     let limits: LimitKeeper
     let admin: AdminServer
     let notices: NoticeListener?
@@ -73,11 +72,10 @@ final class GatewayNode: Sendable {
             configuration, workers, continuity.custody, inheriting: passed?.guard,
             onChange: { raft.perform { _ in } }, noteTroubles: troubles.note)
         let noticeKey = NoticeKey.random()
-        let recovery = try ConnectionRecovery(continuity.sharing, continuity.mute, workers)
+        let migration = try continuity.migration(raft, workers, view)
         let mover = AddressMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
-            exporter: continuity.exporter(raft, workers, recovery))
-        let importer = try continuity.importer(raft, workers, view, recovery)
+            exporter: migration?.exporter)
         passGuard = (virtualIP as? GuardedAddresses)?.pass
         let setWitnesses = (virtualIP as? GuardedAddresses)?.setWitnesses
         let prober = try Self.makeProber(serving, events)
@@ -93,12 +91,11 @@ final class GatewayNode: Sendable {
         self.names = names
         self.raft = raft
         self.mover = mover
-        self.importer = importer
-        self.recovery = recovery
+        self.migration = migration
         self.limits = limits
         self.events = events
         notices = AddressKeeping.listener(
-            on: raft.listenAddress, inheriting: passed?.notices, view, raft, importer, recovery)
+            on: raft.listenAddress, inheriting: passed?.notices, view, raft, migration)
         let services = NodeServices(
             configuration, view: view, serving: serving, liveBoard: LiveBoard(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
@@ -126,7 +123,7 @@ final class GatewayNode: Sendable {
                 makeHost: {
                     ClusterHost(
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
-                        supplement: serving.supplement, mover: mover, importer: importer, recovery: recovery,
+                        supplement: serving.supplement, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys)
                 },
                 ended: { [weak self] reason in self?.failure.withLock { $0 = reason } })
@@ -146,7 +143,7 @@ final class GatewayNode: Sendable {
     func noteProven() { hasProven.store(true, ordering: .releasing) }
 
     func stopControl() {
-        while !events.post(.stop) { sched_yield() }
+        events.insist(on: .stop)
         control.join()
     }
 
@@ -272,8 +269,7 @@ final class GatewayNode: Sendable {
         limits.stop()
         raft.perform { $0.shutDown() }
         raft.stop(graceful: true)
-        importer?.stop()
-        recovery?.stop()
+        migration?.stop()
         workers.stop(drainingUntil: .now() + limit)
         stopControl()
         prober.stop()

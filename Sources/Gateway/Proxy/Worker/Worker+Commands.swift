@@ -1,6 +1,7 @@
 import CLinux
 import Posix
 import Synchronization
+import VirtualIP
 
 extension Worker where E: ~Copyable {
     mutating func takeCommands() {

@@ -1,5 +1,6 @@
 import CLinux
 import Posix
+import VirtualIP
 
 /// One thread of the data path: takes completions from its engine and carries clients' exchanges forward.
 ///

@@ -61,7 +61,7 @@ enum AddressKeeping {
     /// Nil, and said, where the port is taken: others' releases are then waited for.
     static func listener(
         on address: SocketAddress, inheriting passed: Int32?, _ view: SharedClusterView,
-        _ raft: RaftNode<ClusterHost>, _ importer: ConnectionImporter?, _ recovery: ConnectionRecovery?
+        _ raft: RaftNode<ClusterHost>, _ migration: ConnectionMigration?
     ) -> NoticeListener? {
         do throws(SystemError) {
             let key: @Sendable (NodeID) -> NoticeKey? = { node in view.current?.sightings[node]?.report.noticeKey }
@@ -74,10 +74,9 @@ enum AddressKeeping {
                     case .borrowerGone: raft.borrowerGone(notice.node, boot: notice.boot)
                     }
                     if notice.connections > 0, let key = key(notice.node) {
-                        recovery?.rebuilder.orphaned(by: notice.node)
-                        importer?.orphaned(notice, key: key, by: sender)
+                        migration?.orphaned(notice, key: key, by: sender)
                     }
-                case .orphanNote(let note): importer?.received(note)
+                case .orphanNote(let note): migration?.received(note)
                 }
             }
         } catch {

@@ -157,8 +157,7 @@ extension GatewayNode {
         let passed = passGuard?()
         stopControl()
         notices?.stop()
-        importer?.stop()
-        recovery?.stop()
+        migration?.stop()
         return SuspendedNode(
             continuation: continuation, hadQuorum: hadQuorum, listeners: workers.sharedListeners, sockets: sockets,
             notices: noticeSocket, passed: passed)

@@ -1,4 +1,3 @@
-import Gateway
 import Posix
 import Raft
 import Testing

@@ -1,9 +1,7 @@
-import Gateway
 import Posix
 import Raft
 import Testing
 import VirtualIP
-import gwnode
 
 /// Connections that came from another node before their addresses.
 @Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))

@@ -1,7 +1,5 @@
-import Gateway
 import Glibc
 import Posix
-import VirtualIP
 
 /// Carries out one `Rebuild`, from the claim of the addresses until each connection goes on or ends.
 struct RebuildRun: ~Copyable {
@@ -20,15 +18,15 @@ struct RebuildRun: ~Copyable {
     }
 
     private(set) var outcome = Rebuild.Tally()
-    private let workers: WorkerPool
+    private let host: any MigrationHost
     private var core: Rebuild
     private var sockets: [IPAddress: RawTCPSocket] = [:]
     private var hearing: [Hearing] = []
     private var ready: [ArrivingConnection] = []
     private var buffer = [UInt8](repeating: 0, count: headerBytes)
 
-    init(_ records: [ConnectionRecord], workers: WorkerPool) {
-        self.workers = workers
+    init(_ records: [ConnectionRecord], _ host: any MigrationHost) {
+        self.host = host
         for address in Set(records.map(\.local.ip)) {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address) } catch {
                 Log.warning("vip: cannot restore connections to \(address): \(error)")
@@ -52,7 +50,7 @@ struct RebuildRun: ~Copyable {
             }
             takeSegments(&endings)
             hear(&endings)
-            workers.takeIn(ready)
+            host.takeIn(ready)
             ready = []
             endings.turn()
             wait(atMostUntil: endings.nextDeadline)
@@ -74,9 +72,7 @@ struct RebuildRun: ~Copyable {
 
     private mutating func restore(_ image: TCPConnectionImage, _ unheard: Int, _ endings: inout EndingRun) {
         do throws(SystemError) {
-            let descriptor = try RepairedSocket.restored(image).resume()
-            let connection = ArrivingConnection(
-                DetachedSocket(descriptor: descriptor.take(), unread: []), local: image.local, peer: image.peer)
+            let connection = try ArrivingConnection(resuming: RepairedSocket.restored(image))
             if unheard == 0 {
                 ready.append(connection)
                 outcome.restored += 1

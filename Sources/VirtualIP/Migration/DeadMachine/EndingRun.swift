@@ -1,6 +1,4 @@
-import Gateway
 import Posix
-import VirtualIP
 
 /// Carries out `ConnectionEndings`.
 struct EndingRun: ~Copyable {

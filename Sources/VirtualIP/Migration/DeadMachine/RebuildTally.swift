@@ -1,5 +1,4 @@
 import Synchronization
-import VirtualIP
 
 /// Connections of clients whose machine died, and what is known of those of other machines, since the node's start.
 package struct RebuiltConnections: Codable, Hashable, Sendable {
@@ -29,7 +28,7 @@ package struct RebuiltConnections: Codable, Hashable, Sendable {
     }
 
     /// In the order of the initialiser.
-    var counts: [UInt64] { [here, ended, gone, known, refused, shared] }
+    package var counts: [UInt64] { [here, ended, gone, known, refused, shared] }
 
     /// Whether there was a rebuild at all.
     package var hasRebuilt: Bool { here + ended + gone > 0 }
@@ -43,7 +42,7 @@ package final class RebuildTally: Sendable {
     private let known = Atomic<UInt64>(0)
     private let refused = Atomic<UInt64>(0)
 
-    init() {}
+    package init() {}
 
     package func add(_ outcome: Rebuild.Tally) {
         here.add(UInt64(outcome.restored), ordering: .relaxed)
@@ -54,7 +53,7 @@ package final class RebuildTally: Sendable {
     package func known(_ count: Int) { known.store(UInt64(count), ordering: .relaxed) }
     package func refused(_ count: Int) { refused.add(UInt64(count), ordering: .relaxed) }
 
-    func counts(_ sharing: ConnectionSharing?) -> RebuiltConnections {
+    package func counts(_ sharing: ConnectionSharing?) -> RebuiltConnections {
         RebuiltConnections(
             here: here.load(ordering: .relaxed), ended: ended.load(ordering: .relaxed),
             gone: gone.load(ordering: .relaxed), known: known.load(ordering: .relaxed),

@@ -2,7 +2,6 @@ import Posix
 import Raft
 import Testing
 import VirtualIP
-import gwnode
 
 private let one = IPAddress("10.0.0.100")!
 private let two = IPAddress("10.0.0.101")!

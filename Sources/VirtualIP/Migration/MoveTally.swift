@@ -28,14 +28,14 @@ package final class MoveTally: Sendable {
     private let here = Atomic<UInt64>(0)
     private let ended = Atomic<UInt64>(0)
 
-    init() {}
+    package init() {}
 
     package func movedAway(_ count: Int) { away.add(UInt64(count), ordering: .relaxed) }
     package func movedHere(_ count: Int) { here.add(UInt64(count), ordering: .relaxed) }
     /// They could not be moved, or not be made anew.
     package func lost(_ count: Int) { ended.add(UInt64(count), ordering: .relaxed) }
 
-    func add(to moved: inout MovedConnections) {
+    package func add(to moved: inout MovedConnections) {
         moved.away += away.load(ordering: .relaxed)
         moved.here += here.load(ordering: .relaxed)
         moved.lost += ended.load(ordering: .relaxed)

@@ -1,7 +1,5 @@
-import Gateway
 import Posix
 import Raft
-import VirtualIP
 
 /// Connections that killed nodes left with their guards, on their way here.
 struct OrphanImports: ~Copyable {
@@ -40,7 +38,7 @@ struct OrphanImports: ~Copyable {
     mutating func take(_ note: OrphanNote, at now: Instant) { pending?.take(note, at: now) }
 
     /// Acts on the time and on what came. What has arrived as a whole goes to `use`.
-    mutating func turn(_ view: ClusterView?, at now: Instant, _ use: (Arrival) -> Void) {
+    mutating func turn(_ view: MigrationView?, at now: Instant, _ use: (Arrival) -> Void) {
         if former != nil, view?.heldAddresses.isEmpty == false, let left = former?.take() {
             former = nil
             use(.connections(left))
@@ -96,7 +94,7 @@ private struct OrphanImport {
         }
     }
 
-    mutating func turn(_ view: ClusterView?, at now: Instant) -> Turn {
+    mutating func turn(_ view: MigrationView?, at now: Instant) -> Turn {
         guard let view, now < min(deadline, silentUntil ?? deadline) else { return .over }
         guard view.raft.term > notice.term, let leader = view.raft.leader else { return .waits }
         guard leader == view.raft.id else { return .over }
@@ -115,7 +113,7 @@ private struct OrphanImport {
     }
 
     /// Several times, for datagrams get lost.
-    func sayTaken(by view: ClusterView?) {
+    func sayTaken(by view: MigrationView?) {
         guard let view else { return }
         for _ in 0..<3 { say(.taken(holder: view.raft.id)) }
     }

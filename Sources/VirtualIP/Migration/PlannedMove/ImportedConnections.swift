@@ -1,8 +1,6 @@
-import Gateway
 import Glibc
 import Posix
 import Raft
-import VirtualIP
 
 /// Connections that other nodes hand over, made anew and ready to go on once this node holds their addresses.
 package struct ImportedConnections {

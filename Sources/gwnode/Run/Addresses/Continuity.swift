@@ -10,14 +10,14 @@ struct Continuity {
     /// Keeps connections for the time after this process is killed.
     let custody: Custody?
     /// Keeps the kernel from resetting connections that are rebuilt here.
-    let mute: ResetMute?
+    private let mute: ResetMute?
     /// Tells other nodes of connections, for the time after this machine died.
     let sharing: ConnectionSharing?
 
     init(_ configuration: NodeConfiguration) throws(StartFailure) {
         let interface = Self.interface(configuration)
         let rebuilding = configuration.rebuildsConnections ? interface : nil
-        let mute = rebuilding.flatMap(ConnectionRecovery.mute(on:))
+        let mute = rebuilding.flatMap(Self.mute(on:))
         self.interface = interface
         self.mute = mute
         custody = try StartFailure.wrap { () throws(SystemError) in interface == nil ? nil : try Custody(mute) }
@@ -34,24 +34,42 @@ struct Continuity {
         return nil
     }
 
-    /// Hands connections over in planned moves.
-    func exporter(
-        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ recovery: ConnectionRecovery?
-    ) -> ConnectionExporter? {
-        if interface == nil { return nil }
-        return ConnectionExporter(raft: raft, tally: workers.moves, rebuilder: recovery?.rebuilder)
+    private static func mute(on interface: String) -> ResetMute? {
+        do throws(SystemError) { return try ResetMute(interface: interface) } catch {
+            Log.warning(
+                "vip: clients of a failed machine may be reset before their connections are restored: \(error)")
+            return nil
+        }
     }
 
-    /// Goes on with connections of other nodes.
-    func importer(
-        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView,
-        _ recovery: ConnectionRecovery?
-    ) throws(StartFailure) -> ConnectionImporter? {
+    /// Nil where connections can not go along when addresses move.
+    func migration(
+        _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView
+    ) throws(StartFailure) -> ConnectionMigration? {
         guard let interface else { return nil }
         return try StartFailure.wrap { () throws(SystemError) in
-            try ConnectionImporter(on: interface, raft: raft, workers: workers, view: view, tally: workers.moves) {
-                recovery?.rebuilder.imported($0, ended: $1)
+            try ConnectionMigration(
+                on: interface, Host(raft: raft, workers: workers, cluster: view), sharing: sharing, mute: mute,
+                moves: workers.moves, rebuilds: workers.rebuilds)
+        }
+    }
+
+    private struct Host: MigrationHost {
+        let raft: RaftNode<ClusterHost>
+        let workers: WorkerPool
+        let cluster: SharedClusterView
+
+        var view: MigrationView? {
+            cluster.current.map { view in
+                MigrationView(
+                    raft: view.raft, loans: view.state.loans, connected: view.connected,
+                    heldAddresses: view.heldAddresses,
+                    reports: view.sightings.mapValues { ($0.report.heldAddresses, $0.at) })
             }
         }
+
+        func send(_ note: MigrationNote, to node: NodeID) { raft.send(note: note.encoded(), to: node) }
+        func takeIn(_ connections: [ArrivingConnection]) { workers.takeIn(connections) }
+        func abandon(_ addresses: Set<IPAddress>) { workers.abandon(addresses) }
     }
 }

@@ -1,9 +1,7 @@
-import Gateway
 import Glibc
 import Posix
 import Testing
 import VirtualIP
-import gwnode
 
 /// Connections that were offered to another node and taken back.
 @Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))

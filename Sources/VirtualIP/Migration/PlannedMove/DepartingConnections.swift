@@ -1,6 +1,5 @@
 import Posix
 import Synchronization
-import VirtualIP
 
 /// Open connections of clients that are to go on at another node, gathered from all workers while their addresses are
 /// on their way there. Shared by the workers and whoever moves the addresses.
@@ -14,7 +13,7 @@ package final class DepartingConnections: Sendable {
     private let unasked: Atomic<Int>
 
     /// - Parameter workers: How many are asked what is under way.
-    init(addresses: Set<IPAddress>, workers: Int) {
+    package init(addresses: Set<IPAddress>, workers: Int) {
         self.addresses = addresses
         areForNewProcess = false
         unasked = Atomic(workers)
@@ -50,13 +49,13 @@ package final class DepartingConnections: Sendable {
         }
     }
 
-    func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
+    package func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
 
     /// A worker has counted the requests that it has under way.
-    func await(_ requests: Int) {
+    package func await(_ requests: Int) {
         awaited.add(requests, ordering: .acquiringAndReleasing)
         unasked.subtract(1, ordering: .acquiringAndReleasing)
     }
 
-    func answered() { awaited.subtract(1, ordering: .acquiringAndReleasing) }
+    package func answered() { awaited.subtract(1, ordering: .acquiringAndReleasing) }
 }

@@ -1,9 +1,6 @@
-import Gateway
-import Glibc
 import Posix
 import Raft
 import Synchronization
-import VirtualIP
 
 /// Makes the connections that another node hands over, and goes on with them once this node holds their addresses. It
 /// has a thread of its own.
@@ -17,57 +14,45 @@ final class ConnectionImporter: Sendable {
         case stop
     }
 
-    /// Told which connections of a killed gateway go on here when no more will come, and of others that end.
-    typealias Imported = @Sendable (_ goingOn: Set<ConnectionRecord.Flow>, _ ended: [ConnectionRecord.Flow]) -> Void
-
     private static let mailboxCapacity = 4096
     /// Connections of a killed node that are made at once, so that the first ones need not wait for the last.
     private static let pieceCount = 256
 
     private let interface: String
-    private let raft: RaftNode<ClusterHost>
-    private let workers: WorkerPool
-    private let view: SharedClusterView
+    private let host: any MigrationHost
     private let tally: MoveTally
-    private let imported: Imported
+    private let rebuilder: ConnectionRebuilder?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
 
-    /// `interface` is the one that gets the addresses.
     init(
-        on interface: String, raft: RaftNode<ClusterHost>, workers: WorkerPool, view: SharedClusterView,
-        tally: MoveTally, imported: @escaping Imported
+        on interface: String, _ host: any MigrationHost, tally: MoveTally, rebuilder: ConnectionRebuilder?
     ) throws(SystemError) {
         self.interface = interface
-        self.raft = raft
-        self.workers = workers
-        self.view = view
+        self.host = host
         self.tally = tally
-        self.imported = imported
+        self.rebuilder = rebuilder
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
         let started = try Posix.Thread(name: "importer", stackBytes: 256 << 10) { [self] in run() }
         thread.withLock { $0 = started }
     }
 
-    /// On the consensus thread: connections that `node` hands over.
+    /// Connections that `node` hands over.
     func offered(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
-    /// On the consensus thread: `node` goes on with what it offered.
+    /// `node` goes on with what it offered.
     func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
-    /// On the listener's thread: a node that held the addresses was killed, and its guard has the connections.
     func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
         mailbox.post(.orphaned(notice, key, sender))
     }
 
-    /// On the listener's thread.
     func received(_ note: OrphanNote) { mailbox.post(.orphanNote(note)) }
 
-    /// For which connections there is a place here.
     func serve(addresses: [IPAddress], ports: [UInt16]) { mailbox.post(.serve(addresses, ports: ports)) }
 
     func stop() {
-        while !mailbox.post(.stop) { sched_yield() }
+        mailbox.insist(on: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
@@ -79,8 +64,7 @@ final class ConnectionImporter: Sendable {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
         }
         while true {
-            var waiting = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
-            _ = poll(&waiting, 1, arriving.isEmpty && orphans.isEmpty ? -1 : 1)
+            mailbox.wait(until: arriving.isEmpty && orphans.isEmpty ? .distantFuture : .now() + .milliseconds(1))
             for message in mailbox.drain() {
                 switch message {
                 case .serve(let newAddresses, let newPorts): (addresses, ports) = (newAddresses, newPorts)
@@ -100,16 +84,16 @@ final class ConnectionImporter: Sendable {
                 }
             }
             takeOver(&arriving)
-            orphans.turn(view.current, at: .now()) { arrival in
+            orphans.turn(host.view, at: .now()) { arrival in
                 switch arrival {
                 case .list(let list):
                     tally.lost(list.ended.count)
                     let flows = takeOver(list.images.filter(isServed))
-                    imported(flows, list.endings(goingOn: flows))
+                    rebuilder?.imported(flows, ended: list.endings(goingOn: flows))
                 case .connections(let left):
                     goOn(with: left.connections)
-                    imported(Set(left.connections.lazy.map(\.flow)), left.ended)
-                case .nothing: imported([], [])
+                    rebuilder?.imported(Set(left.connections.lazy.map(\.flow)), ended: left.ended)
+                case .nothing: rebuilder?.imported([], ended: [])
                 }
             }
         }
@@ -131,18 +115,18 @@ final class ConnectionImporter: Sendable {
 
     /// Whether `node` may hand `addresses` over, and has not given them to this node yet.
     private func isNext(after node: NodeID, for addresses: Set<IPAddress>) -> Bool {
-        guard let view = view.current else { return false }
+        guard let view = host.view else { return false }
         return addresses.isDisjoint(with: view.heldAddresses)
-            && view.state.loans.pass(addresses, from: node, to: view.raft)
+            && view.loans.pass(addresses, from: node, to: view.raft)
     }
 
     private func answer(_ node: NodeID, _ move: UInt64, _ count: Int) {
-        raft.send(note: MigrationNote.taken(move: move, count: count).encoded(), to: node)
+        host.send(.taken(move: move, count: count), to: node)
     }
 
     /// Goes on with what can go on by now.
     private func takeOver(_ arriving: inout ImportedConnections) {
-        let arrived = arriving.take(to: Set(view.current?.heldAddresses ?? []))
+        let arrived = arriving.take(to: Set(host.view?.heldAddresses ?? []))
         if !arrived.isEmpty, case let count = goOn(with: arrived), count > 0 {
             Log.info("vip: took over \(count) open client connections")
         }
@@ -150,8 +134,8 @@ final class ConnectionImporter: Sendable {
     }
 
     private func isElsewhere(_ address: IPAddress, but offering: NodeID, since: Instant) -> Bool {
-        view.current?.sightings.contains { node, sighting in
-            node != offering && sighting.at >= since && sighting.report.heldAddresses.contains(address)
+        host.view?.reports.contains { node, report in
+            node != offering && report.at >= since && report.heldAddresses.contains(address)
         } ?? false
     }
 
@@ -161,14 +145,14 @@ final class ConnectionImporter: Sendable {
         Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
         tally.lost(late.count)
         for records in ConnectionRecords.notes(of: late) {
-            let note = MigrationNote.abandoned(records.encoded()).encoded()
-            for node in view.current?.connected ?? [] { raft.send(note: note, to: node) }
+            let note = MigrationNote.abandoned(records.encoded())
+            for node in host.view?.connected ?? [] { host.send(note, to: node) }
         }
     }
 
     /// Goes on with connections of this node's former process.
     private func goOn(with connections: [ArrivingConnection]) {
-        workers.takeIn(connections)
+        host.takeIn(connections)
         tally.movedHere(connections.count)
         Log.info("vip: recovered \(connections.count) open connections of the killed gateway process")
     }
@@ -176,13 +160,8 @@ final class ConnectionImporter: Sendable {
     /// - Returns: with how many.
     @discardableResult
     private func goOn(with sockets: [RepairedSocket]) -> Int {
-        let connections = sockets.compactMap { socket -> ArrivingConnection? in
-            guard let descriptor = try? socket.resume() else { return nil }
-            return ArrivingConnection(
-                DetachedSocket(descriptor: descriptor.take(), unread: []), local: socket.image.local,
-                peer: socket.image.peer)
-        }
-        workers.takeIn(connections)
+        let connections = sockets.compactMap { try? ArrivingConnection(resuming: $0) }
+        host.takeIn(connections)
         tally.movedHere(connections.count)
         tally.lost(sockets.count - connections.count)
         return connections.count

@@ -1,22 +1,19 @@
-import Gateway
 import Posix
 import Raft
-import VirtualIP
 
 /// What the thread of `ConnectionRebuilder` holds, and what it does with each message.
 struct RebuildThread: ~Copyable {
-    private let workers: WorkerPool
+    private let host: any MigrationHost
     private let tally: RebuildTally
     private let mute: ResetMute?
     private var connections = SharedConnections()
     private var turnover = AddressTurnover()
     private var orphans = UnsettledOrphans()
     private(set) var endings = EndingRun()
-    private var send: ConnectionRebuilder.Send = { _, _ in }
 
-    init(mute: ResetMute?, workers: WorkerPool, tally: RebuildTally) {
+    init(_ host: any MigrationHost, mute: ResetMute?, tally: RebuildTally) {
+        self.host = host
         self.mute = mute
-        self.workers = workers
         self.tally = tally
     }
 
@@ -66,8 +63,7 @@ struct RebuildThread: ~Copyable {
     func leaderless() { mute?.mute(connections.addresses) }
 
     /// Goes on with the connections to addresses that are new here.
-    mutating func hold(_ addresses: Set<IPAddress>, send: @escaping ConnectionRebuilder.Send) {
-        self.send = send
+    mutating func hold(_ addresses: Set<IPAddress>) {
         let gained = turnover.hold(addresses)
         endings.keep(to: addresses)
         let taken = connections.take(to: gained, at: .now())
@@ -95,16 +91,16 @@ struct RebuildThread: ~Copyable {
     private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
         if addresses.isEmpty { return }
         for records in ConnectionRecords.notes(of: ConnectionCensus.knownFlows(to: addresses)) {
-            send(.abandoned(records.encoded()), node)
+            host.send(.abandoned(records.encoded()), to: node)
         }
-        workers.abandon(addresses)
+        host.abandon(addresses)
     }
 
     private mutating func rebuild(_ records: [ConnectionRecord]) {
         if records.isEmpty { return }
         let began = Instant.now()
         mute?.mute(Set(records.map(\.local.ip)))
-        var run = RebuildRun(records, workers: workers)
+        var run = RebuildRun(records, host)
         run.finish(&endings) { [mute] in mute?.unmute() }
         tally.add(run.outcome)
         Log.info(

@@ -1,15 +1,10 @@
-import Gateway
-import Glibc
 import Posix
 import Raft
 import Synchronization
-import VirtualIP
 
 /// Keeps what other nodes share of their clients' connections, and goes on with these when a node died and this one has
 /// its addresses (`Rebuild`). It has a thread of its own.
 final class ConnectionRebuilder: Sendable {
-    typealias Send = @Sendable (MigrationNote, NodeID) -> Void
-
     private enum Message: Sendable {
         case shared([UInt8], NodeID)
         case moved(MigrationOffer, NodeID)
@@ -19,13 +14,13 @@ final class ConnectionRebuilder: Sendable {
         case orphaned(NodeID)
         case imported(Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow])
         case leaderless
-        case held(Set<IPAddress>, Send)
+        case held(Set<IPAddress>)
         case stop
     }
 
     private static let mailboxCapacity = 4096
 
-    private let workers: WorkerPool
+    private let host: any MigrationHost
     private let tally: RebuildTally
     /// Nil: clients may be reset before their connections are rebuilt.
     private let mute: ResetMute?
@@ -36,16 +31,14 @@ final class ConnectionRebuilder: Sendable {
     /// Used by the consensus thread alone.
     private let noticed = Mutex((isLeaderless: false, held: [IPAddress]()))
 
-    init(mute: ResetMute?, workers: WorkerPool, tally: RebuildTally) throws(SystemError) {
+    init(_ host: any MigrationHost, mute: ResetMute?, tally: RebuildTally) throws(SystemError) {
+        self.host = host
         self.mute = mute
-        self.workers = workers
         self.tally = tally
         mailbox = try Mailbox(capacity: Self.mailboxCapacity)
         let started = try Posix.Thread(name: "rebuild", stackBytes: 512 << 10) { [self] in run() }
         thread.withLock { $0 = started }
     }
-
-    // On the consensus thread.
 
     /// Records of `node` in their binary form.
     func shared(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
@@ -56,7 +49,7 @@ final class ConnectionRebuilder: Sendable {
     /// Those of which `node` says that it drops them.
     func abandoned(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
 
-    /// `nextHolder` has these, and will share them when it has their addresses.
+    /// `nextHolder` has these, and will share them when it has their addresses. Its machine may die before that.
     func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
         mailbox.post(.carried(ConnectionRecord.all(of: images), nextHolder))
     }
@@ -64,39 +57,39 @@ final class ConnectionRebuilder: Sendable {
     /// The connections to `addresses` go on here after all.
     func stayed(at addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
 
-    /// On any thread: the gateway of `node` was killed, and its guard has those of its connections that can go on.
+    /// The gateway of `node` was killed, and its guard has those of its connections that can go on.
     func orphaned(by node: NodeID) { mailbox.post(.orphaned(node)) }
 
-    /// On the importer's thread: these connections of a killed gateway go on here, and no more will come. The others end.
+    /// These connections of a killed gateway go on here, and no more will come. The others end.
     func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
         mailbox.post(.imported(flows, ended: ended))
     }
 
-    /// The addresses that this node holds, and whether it looks for a new leader or is one that has just been elected.
-    func turn(held: [IPAddress], isLeaderless: Bool, send: @escaping Send) {
+    /// On the consensus thread: the addresses that this node holds, and whether it looks for a new leader or is one that has just been elected.
+    func turn(held: [IPAddress], isLeaderless: Bool) {
         noticed.withLock { noticed in
             if isLeaderless, !noticed.isLeaderless { mailbox.post(.leaderless) }
-            if held != noticed.held { mailbox.post(.held(Set(held), send)) }
+            if held != noticed.held { mailbox.post(.held(Set(held))) }
             noticed = (isLeaderless, held)
         }
     }
 
-    /// On any thread: the connections to `addresses` of whose end this node is telling the clients. Once these have left, only
+    /// The connections to `addresses` of whose end this node is telling the clients. Once these have left, only
     /// who has them can tell.
     func endings(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         endings.withLock { $0 }.pending(to: addresses)
     }
 
     func stop() {
-        while !mailbox.post(.stop) { sched_yield() }
+        mailbox.insist(on: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
     /// The body of the thread.
     private func run() {
-        var own = RebuildThread(mute: mute, workers: workers, tally: tally)
+        var own = RebuildThread(host, mute: mute, tally: tally)
         while true {
-            wait(until: own.nextDeadline)
+            mailbox.wait(until: own.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {
                 switch message {
                 case .shared(let records, let node): own.shared(records, by: node)
@@ -107,17 +100,12 @@ final class ConnectionRebuilder: Sendable {
                 case .orphaned(let node): own.orphaned(by: node)
                 case .imported(let flows, let ended): own.imported(flows, ended: ended)
                 case .leaderless: own.leaderless()
-                case .held(let addresses, let send): own.hold(addresses, send: send)
+                case .held(let addresses): own.hold(addresses)
                 case .stop: return own.stop()
                 }
             }
             own.turn()
             endings.withLock { $0 = own.endings.core }
         }
-    }
-
-    private func wait(until deadline: Instant?) {
-        var waiting = pollfd(fd: mailbox.descriptor, events: Int16(POLLIN), revents: 0)
-        _ = poll(&waiting, 1, deadline.map { Int32(($0 - .now()).milliseconds.rounded(.up)) } ?? -1)
     }
 }

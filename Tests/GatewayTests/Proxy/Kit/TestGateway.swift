@@ -50,7 +50,8 @@ final class TestGateway {
 
     deinit { pool.stop() }
 
-    static let limits = ProxyLimits(clients: 4096, upstreamConnections: 1024, idlePerBackend: 64)
+    /// A worker that ends looks at every place that it has, so that each one costs every test time.
+    static let limits = ProxyLimits(clients: 4096, streams: 4096, upstreamConnections: 1024, idlePerBackend: 64)
 
     static func configuration(
         _ backends: [SocketAddress], timeouts: UpstreamTimeouts = .standard, retries: Int = 2, path: String = "/",

@@ -4,10 +4,6 @@ import Testing
 
 /// Bodies on their way, in both directions and at every speed.
 @Suite struct BodyFlowTests {
-    private static let million = pattern(1_000_000)
-
-    private static func pattern(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31) } }
-
     private static func chunked(_ bytes: [UInt8], size: Int) -> [UInt8] {
         var result: [UInt8] = []
         var start = 0
@@ -41,14 +37,14 @@ import Testing
         let backend = try BodyFlowTests.echo(chunkSize: chunkSize)
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        let body = Array(BodyFlowTests.million[..<count])
+        let body = [UInt8].counting(by: 31, count: count)
         for _ in 0..<2 {
             try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: \(count)\r\n\r\n")
             try client.send(body)
-            #expect(try client.message().body == body)
+            #expect(try client.message().body.isSame(as: body))
             try client.send("POST / HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n")
             try client.send(BodyFlowTests.chunked(body, size: 5000))
-            #expect(try client.message().body == body)
+            #expect(try client.message().body.isSame(as: body))
         }
         #expect(backend.connectionCount == 1)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })

@@ -10,7 +10,7 @@ import Testing
     /// `GWNODE_SURPLUS_REQUESTS` says how many there are.
     private static let requests = getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? standard
     #if DEBUG
-        // Clients and backends that compare each byte take minutes there.
+        // The gateway is many times slower there.
         private static let standard = 400
     #else
         private static let standard = 4000
@@ -94,16 +94,12 @@ import Testing
     }
 
     private static func body(_ number: Int, bytes: Int) -> [UInt8] {
-        // All empty arrays are one place in memory, which this would write to.
-        if bytes == 0 { return [] }
-        let unit = Array("\(number);".utf8)
-        return Array(unsafeUninitializedCapacity: bytes) { buffer, count in
-            for place in 0..<bytes { buffer.initializeElement(at: place, to: unit[place % unit.count]) }
-            count = bytes
-        }
+        [UInt8].cycling(Array("\(number);".utf8), count: bytes)
     }
 
-    private static func isPart(_ text: [UInt8], of number: Int) -> Bool { text == body(number, bytes: text.count) }
+    private static func isPart(_ text: [UInt8], of number: Int) -> Bool {
+        text.isSame(as: body(number, bytes: text.count))
+    }
 
     private static func backend() throws -> TestBackend {
         try TestBackend { wire, _ in

@@ -72,7 +72,8 @@ import Testing
             let writer = try Thread(name: "writer") { try? wire.send([UInt8](repeating: 98, count: total)) }
             let came = try wire.bytes(count: total)
             writer.join()
-            try wire.send(came.allSatisfy { $0 == 97 } ? "ok" : "no")
+            let isRight = came.isSame(as: [UInt8](repeating: 97, count: total))
+            try wire.send(isRight ? "ok" : "no")
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
@@ -81,7 +82,8 @@ import Testing
         let writer = try Thread(name: "writer") { try? client.send([UInt8](repeating: 97, count: total)) }
         let came = try client.bytes(count: total)
         writer.join()
-        #expect(came.allSatisfy { $0 == 98 })
+        let isRight = came.isSame(as: [UInt8](repeating: 98, count: total))
+        #expect(isRight)
         #expect(try client.bytes(count: 2) == Array("ok".utf8))
     }
 

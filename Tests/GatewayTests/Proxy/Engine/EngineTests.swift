@@ -250,7 +250,8 @@ import VirtualIP
         #expect(try bench.await() == .received(Slot(0), "first"))
         // Much more than is received while nobody asks for it.
         let count = 32 << 20
-        let writer = try Thread(name: "writer") { far.write(String(repeating: "b", count: count)) }
+        let kilobyte = String(repeating: "b", count: 1024)
+        let writer = try Thread(name: "writer") { far.write(String(repeating: kilobyte, count: count / 1024)) }
         var total = 0
         while total < count {
             bench.receive(Slot(0), limit: Scratch.capacity)

@@ -5,19 +5,19 @@ import Testing
 extension CacheFlowTests {
     @Test(arguments: EngineBench.engines) func longPagesArriveWholeFromMemory(engine: EngineChoice) throws {
         if engine == .ioUring, RingEngine.obstacle() != nil { return }
-        let body = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
+        let body = [UInt8].counting(by: 3, count: 900_000)
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
             try wire.send("HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nConnection: close\r\n\r\n")
             try wire.send(body)
         }
         let gateway = try Self.gateway(backend)
-        #expect(try gateway.connect().get().body == body)
+        #expect(try gateway.connect().get().body.isSame(as: body))
         let clients = try (0..<4).map { _ in try gateway.connect(receiveBuffer: 4096) }
         for client in clients { try client.send(Wire.get + Wire.get) }
         for client in clients + clients {
             let response = try client.message()
-            #expect(response.body == body && response["Content-Length"] == "900000")
+            #expect(response.body.isSame(as: body) && response["Content-Length"] == "900000")
         }
         #expect(backend.requests.count == 1)
         #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })

@@ -143,7 +143,7 @@ import Testing
             let client = try gateway.connect(receiveBuffer: 4096)
             let response = try client.get(fields: "Accept-Encoding: \(coding.rawValue)\r\n")
             #expect(response["Content-Encoding"] == coding.rawValue)
-            #expect(DecodedBody.of(response.body, coding.rawValue) == Self.long, "\(framing)")
+            #expect(DecodedBody.of(response.body, coding.rawValue)?.isSame(as: Self.long) == true, "\(framing)")
             let end = String(decoding: response.rawBody.suffix(12), as: UTF8.self)
             #expect(end.hasPrefix("X-Sum") == (framing == .chunks))
         }
@@ -176,7 +176,7 @@ import Testing
             try client.request(stream, FrameWire.get("/", [("accept-encoding", coding.rawValue)]))
             let response = try client.response(stream)
             #expect(response["content-encoding"] == coding.rawValue && response["content-length"] == nil)
-            #expect(DecodedBody.of(response.body, coding.rawValue) == Self.long)
+            #expect(DecodedBody.of(response.body, coding.rawValue)?.isSame(as: Self.long) == true)
         }
     }
 

@@ -67,14 +67,14 @@ import Testing
         let backend = try TestBackend { wire, _ in try Self.serve(wire) }
         let gateway = try Self.gateway(backend)
         let client = try gateway.connect()
-        let body = (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31) }
+        let body = [UInt8].counting(by: 31, count: count)
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: \(count)\r\n\r\n")
         try client.send(body)
-        #expect(try client.message().body == body)
+        #expect(try client.message().body.isSame(as: body))
         let chunk = count == 0 ? [] : Array("\(String(count, radix: 16))\r\n".utf8) + body + Array("\r\n".utf8)
         try client.send("POST / HTTP/1.1\r\nHost: test\r\nTransfer-Encoding: chunked\r\n\r\n")
         try client.send(chunk + Array("0\r\n\r\n".utf8))
-        #expect(try client.message().body == body)
+        #expect(try client.message().body.isSame(as: body))
     }
 
     /// The backend takes three requests at a time on each connection.

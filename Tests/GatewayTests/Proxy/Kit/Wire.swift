@@ -19,12 +19,13 @@ final class Wire: @unchecked Sendable {
         subscript(name: String) -> String? { all(name).first }
 
         func all(_ name: String) -> [String] {
-            fields.compactMap { line in
-                guard let colon = line.firstIndex(of: ":"), line[..<colon].lowercased() == name.lowercased() else {
-                    return nil
-                }
-                return String(line[line.index(after: colon)...].drop { $0 == " " })
+            let begin = name + ":"
+            let count = begin.utf8.count
+            var values: [String] = []
+            for line in fields where strncasecmp(line, begin, count) == 0 {
+                values.append(String(line.dropFirst(count).drop { $0 == " " }))
             }
+            return values
         }
     }
 
@@ -121,9 +122,7 @@ final class Wire: @unchecked Sendable {
 
     /// A head with the body that its fields announce. `hasBody` false: as for a response to HEAD.
     func message(hasBody: Bool = true) throws -> Message {
-        let head = String(decoding: try bytes(through: "\r\n\r\n"), as: UTF8.self)
-        // To Swift, both bytes of a line's end are one character.
-        let lines = head.split(separator: "\r\n" as Character, omittingEmptySubsequences: false).map(String.init)
+        let lines = Wire.lines(of: try bytes(through: "\r\n\r\n"))
         var message = Message(startLine: lines[0], fields: Array(lines.dropFirst()), body: [], rawBody: [])
         message.fields.removeAll { $0.isEmpty }
         let isResponse = message.startLine.hasPrefix("HTTP/")
@@ -139,6 +138,33 @@ final class Wire: @unchecked Sendable {
             message.rawBody = message.body
         }
         return message
+    }
+
+    private static func lines(of head: [UInt8]) -> [String] {
+        let mark: [UInt8] = [13, 10]
+        var lines: [String] = []
+        var start = 0
+        while let end = place(of: mark, in: head, from: start) {
+            lines.append(String(decoding: head[start..<end], as: UTF8.self))
+            start = end + mark.count
+        }
+        return lines
+    }
+
+    /// By the C library, as tests are compiled without the optimiser.
+    private static func place(of mark: [UInt8], in bytes: [UInt8], from start: Int) -> Int? {
+        bytes.withUnsafeBytes { (all: UnsafeRawBufferPointer) -> Int? in
+            guard let base = all.baseAddress else { return nil }
+            let end = all.count - mark.count + 1
+            var index = start
+            while index < end {
+                guard let found = memchr(base + index, Int32(mark[0]), end - index) else { return nil }
+                index = base.distance(to: UnsafeRawPointer(found))
+                if memcmp(base + index, mark, mark.count) == 0 { return index }
+                index += 1
+            }
+            return nil
+        }
     }
 
     private func readChunks(into message: inout Message) throws {
@@ -180,13 +206,8 @@ final class Wire: @unchecked Sendable {
         let mark = Array(mark.utf8)
         var start = 0
         while true {
-            if buffer.count >= mark.count {
-                for index in start...(buffer.count - mark.count)
-                where buffer[index] == mark[0] && Array(buffer[index..<index + mark.count]) == mark {
-                    return try bytes(count: index + mark.count)
-                }
-                start = buffer.count - mark.count + 1
-            }
+            if let index = Wire.place(of: mark, in: buffer, from: start) { return try bytes(count: index + mark.count) }
+            start = max(0, buffer.count - mark.count + 1)
             guard try fill() else { throw Failure.closed(String(decoding: buffer, as: UTF8.self)) }
         }
     }

@@ -68,7 +68,7 @@ import Testing
             _ = try wire.message()
             wire.setTimeout(seconds: 60)
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: \(total)\r\n\r\n")
-            try wire.send([UInt8](repeating: 120, count: total))
+            try wire.send(repeating: 120, count: total)
             _ = try wire.rest()
         }
         let gateway = try TestGateway([backend.address])
@@ -116,7 +116,7 @@ import Testing
         let backend = try TestBackend { wire, _ in
             _ = try wire.message(hasBody: false)
             try wire.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3938700\r\n")
-            try wire.send([UInt8](repeating: 120, count: 60_000_000))
+            try wire.send(repeating: 120, count: 60_000_000)
         }
         let gateway = try TestGateway(
             [backend.address],
@@ -133,7 +133,7 @@ import Testing
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
             try wire.send("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3938700\r\n")
-            try wire.send([UInt8](repeating: 120, count: 60_000_000))
+            try wire.send(repeating: 120, count: 60_000_000)
         }
         let gateway = try TestGateway([backend.address])
         do {
@@ -174,7 +174,7 @@ import Testing
             })
         #expect(gateway.pool.statistics.bytesReceived < UInt64(total / 2))
         backend.record(Wire.Message(startLine: "", fields: [], body: [], rawBody: []))
-        try client.send([UInt8](repeating: 1, count: total - sent))
+        try client.send(repeating: 1, count: total - sent)
         #expect(try client.message().text == "ok")
     }
 

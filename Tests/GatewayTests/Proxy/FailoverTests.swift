@@ -123,7 +123,7 @@ import Testing
             _ = try wire.message()
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 90000000\r\n\r\n")
             defer { backend.record(Wire.Message(startLine: "lost", fields: [], body: [], rawBody: [])) }
-            try wire.send([UInt8](repeating: 120, count: 90_000_000))
+            try wire.send(repeating: 120, count: 90_000_000)
         }
         let gateway = try TestGateway([backend.address])
         do {

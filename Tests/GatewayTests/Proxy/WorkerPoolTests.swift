@@ -229,7 +229,7 @@ import Testing
         let backend = try TestBackend { wire, _ in
             _ = try wire.message()
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 67108864\r\n\r\n")
-            try wire.send([UInt8](repeating: 120, count: 64 << 20))
+            try wire.send(repeating: 120, count: 64 << 20)
         }
         let timeouts = ClientTimeouts(write: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))

@@ -81,6 +81,13 @@ final class Wire: @unchecked Sendable {
 
     func send(_ bytes: [UInt8]) throws { try sendRaw(secured?.encrypt(bytes) ?? bytes) }
 
+    /// In blocks: of an answer that nobody reads, only the beginning is ever made.
+    func send(repeating byte: UInt8, count: Int) throws {
+        let block = [UInt8](repeating: byte, count: 1 << 20)
+        for _ in 0..<count / block.count { try send(block) }
+        try send(Array(block[..<(count % block.count)]))
+    }
+
     /// Past TLS.
     func sendRaw(_ bytes: [UInt8]) throws {
         var sent = 0

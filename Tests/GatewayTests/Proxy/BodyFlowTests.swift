@@ -151,7 +151,7 @@ import Testing
     func backendThatDoesNotReadStopsTheClient() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message(hasBody: false))
-            while backend.requests.count < 2 { continue }
+            guard backend.waitForGo() else { return }
             let body = try wire.bytes(count: 64 << 20)
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n\(body.count == 64 << 20 ? "ok" : "no")")
             _ = try wire.rest()
@@ -173,7 +173,7 @@ import Testing
                     && last > 1 << 16
             })
         #expect(gateway.pool.statistics.bytesReceived < UInt64(total / 2))
-        backend.record(Wire.Message(startLine: "", fields: [], body: [], rawBody: []))
+        backend.go()
         try client.send(repeating: 1, count: total - sent)
         #expect(try client.message().text == "ok")
     }

@@ -124,6 +124,16 @@ final class TestGateway {
         }
         return false
     }
+
+    /// The same for a condition that makes requests until time has changed their answer.
+    func keepAsking(until condition: () throws -> Bool) throws {
+        let deadline = Instant.now() + .seconds(20)
+        while Instant.now() < deadline {
+            if try condition() { return }
+            usleep(20_000)
+        }
+        throw Wire.Failure.timedOut("the answer does not change")
+    }
 }
 
 extension Wire {

@@ -117,7 +117,11 @@ import Testing
         #expect(try client.get()["X-Number"] == "1")
         // It becomes stale by itself.
         var response = try client.get()
-        while response["Cache-Status"]?.contains("hit") == true { response = try client.get() }
+        try gateway.keepAsking {
+            if response["Cache-Status"]?.contains("hit") != true { return true }
+            response = try client.get()
+            return false
+        }
         #expect(response["Cache-Status"]?.hasPrefix("gwnode; fwd=stale; fwd-status=304; ttl=") == true)
         #expect(response.status == 200 && response.text == "page")
         #expect(response["X-Number"] == "2" && response["X-Own"] == "1")
@@ -133,7 +137,7 @@ import Testing
         })
         let gateway = try Self.gateway(backend)
         let client = try gateway.connect()
-        while try client.get()["Set-Cookie"] == nil {}
+        try gateway.keepAsking { try client.get()["Set-Cookie"] != nil }
         let response = try client.get()
         #expect(response.text == "page" && response["Cache-Status"] == "gwnode; fwd=bypass")
     }
@@ -147,7 +151,11 @@ import Testing
         })
         let gateway = try Self.gateway(backend)
         let client = try gateway.connect()
-        while backend.requests.count < 2 { #expect(try client.get().text == "page") }
+        try gateway.keepAsking {
+            let text = try client.get().text
+            #expect(text == "page")
+            return backend.requests.count >= 2
+        }
         let response = try client.get()
         #expect(response.text == "page" && response["Cache-Status"]?.hasPrefix("gwnode; hit") == true)
         backend.stop()
@@ -163,7 +171,7 @@ import Testing
         })
         let gateway = try Self.gateway(backend)
         let client = try gateway.connect()
-        while try client.get().status == 200 {}
+        try gateway.keepAsking { try client.get().status != 200 }
         #expect(try client.get().status == 404)
     }
 

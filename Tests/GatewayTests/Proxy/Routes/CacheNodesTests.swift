@@ -183,9 +183,13 @@ import Testing
         let node = try Node(Self.configuration(backend))
         try node.meet(node, id: 1)
         let client = try node.gateway.connect()
-        while backend.requests.count < 2 { try #require(try client.get().text == "old") }
+        try node.gateway.keepAsking {
+            let text = try client.get().text
+            try #require(text == "old")
+            return backend.requests.count >= 2
+        }
         backend.go()
-        while try client.get().text == "old" {}
+        try node.gateway.keepAsking { try client.get().text != "old" }
         #expect(try client.get()["Cache-Status"]?.hasPrefix("gwnode; hit") == true)
         #expect(try !Self.isBrought(client.get()) && backend.requests.count == 2)
         #expect(node.statistics.nodeFetchesDone == 0 && node.statistics.nodeFetchesFailed == 0)

@@ -184,7 +184,8 @@ import Testing
         let client = try FrameWire(gateway, settings: [0, 4] + Frame.number(1))
         client.opensWindows = false
         let block = FrameWire.block(FrameWire.get())
-        for stream in stride(from: UInt32(1), to: 100_000, by: 2) where gateway.pool.statistics.floods[kind] == 0 {
+        for stream in stride(from: UInt32(1), to: 100_000, by: 2) {
+            guard gateway.pool.statistics.floods[kind] == 0 else { break }
             switch (kind, stream) {
             case (.resets, _):
                 try? client.send(

@@ -5,7 +5,8 @@ import Raft
 /// Three nodes that share the count of one key, in simulated time: requests come to all of them, notes take a while, owners of the
 /// counts die and change, and each node sees that at a moment of its own.
 struct LimitCluster {
-    private struct Node {
+    /// A class, as without the optimiser each look at a struct in an array copies all of it.
+    private final class Node {
         var limiter = RateLimiter()
         var agent: LimitAgent
         var isAlive = true
@@ -43,6 +44,8 @@ struct LimitCluster {
     private var nodes = (0..<3).map { _ in Node() }
     private var letters: [Letter] = []
     private var sights: [Sight] = []
+    /// No letter and no sight is due before it.
+    private var nextArrival = Instant.distantFuture
     private var owner = 0
     private var opened: UInt64 = 1
     private(set) var waiting = 0
@@ -132,7 +135,9 @@ struct LimitCluster {
     private mutating func plan(_ pause: Nanoseconds, _ node: Int, _ role: LimitAgent.Sight.Role, _ seen: [Int]) {
         // One after the other.
         let last = sights.last { $0.node == node }?.at ?? now
-        sights.append(Sight(at: max(last, now + pause), node: node, role: role, seen: seen))
+        let arrival = max(last, now + pause)
+        sights.append(Sight(at: arrival, node: node, role: role, seen: seen))
+        nextArrival = min(nextArrival, arrival)
     }
 
     private mutating func see(_ node: Int, as role: LimitAgent.Sight.Role, _ seen: [Int]) {
@@ -154,17 +159,24 @@ struct LimitCluster {
         let end = now + span
         while now < end {
             now = now + Self.step
-            for sight in sights where sight.at <= now && nodes[sight.node].isAlive {
-                see(sight.node, as: sight.role, sight.seen)
-            }
-            sights.removeAll { $0.at <= now }
-            for letter in letters where letter.at <= now {
-                nodes[letter.to].agent.received(letter.note, from: NodeID(UInt64(letter.from + 1)), at: now)
-                nodes[letter.to].isAwake = true
-            }
-            letters.removeAll { $0.at <= now }
-            for node in living { turn(node) }
+            if nextArrival <= now { deliver() }
+            for node in 0..<3 where nodes[node].isAlive { turn(node) }
         }
+    }
+
+    private mutating func deliver() {
+        for sight in sights where sight.at <= now && nodes[sight.node].isAlive {
+            see(sight.node, as: sight.role, sight.seen)
+        }
+        sights.removeAll { $0.at <= now }
+        for letter in letters where letter.at <= now {
+            nodes[letter.to].agent.received(letter.note, from: NodeID(UInt64(letter.from + 1)), at: now)
+            nodes[letter.to].isAwake = true
+        }
+        letters.removeAll { $0.at <= now }
+        nextArrival = .distantFuture
+        for sight in sights { nextArrival = min(nextArrival, sight.at) }
+        for letter in letters { nextArrival = min(nextArrival, letter.at) }
     }
 
     private mutating func turn(_ node: Int) {
@@ -182,7 +194,9 @@ struct LimitCluster {
                 guard nodes[to].isAlive else { continue }
                 // They stay in order.
                 let last = letters.last { $0.from == node && $0.to == to }?.at ?? now
-                letters.append(Letter(at: max(last, now + between(0.1, 1.2)), note: note, from: node, to: to))
+                let arrival = max(last, now + between(0.1, 1.2))
+                letters.append(Letter(at: arrival, note: note, from: node, to: to))
+                nextArrival = min(nextArrival, arrival)
             case .decided(let request, let decision):
                 waiting -= 1
                 if request.worker == node, decision == .admitted { admit() }

@@ -270,8 +270,9 @@ import Testing
         gateway.pool.stop(drainingUntil: .now() + .seconds(20))
         let lines = String(decoding: log.bytes, as: UTF8.self).split(separator: "\n")
         #expect(lines.count == 400)
+        let requests: Set<String> = Set(lines.map { String($0.split(separator: "\"")[1]) })
         for client in 0..<8 {
-            for number in 0..<50 { #expect(lines.contains { $0.contains("GET /\(client)/\(number) ") }) }
+            for number in 0..<50 { #expect(requests.contains("GET /\(client)/\(number) HTTP/1.1")) }
         }
         #expect(gateway.pool.statistics.accessLogDropped == 0)
     }

@@ -61,10 +61,21 @@ private func problems(in bytes: [UInt8]) -> [[ConfigurationProblem]] {
     return lists
 }
 
+/// A plain loop, as `count(where:)` takes seconds for the large files without the optimiser.
+private func lineEnds(in bytes: [UInt8]) -> Int {
+    var (index, count) = (0, 0)
+    while index < bytes.count {
+        let byte = bytes[index]
+        if byte == 0x0a || byte == 0x0d { count += 1 }
+        index += 1
+    }
+    return count
+}
+
 /// What every list of problems has to be like: not empty, in order, inside the file and safe to print.
 private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comment: Comment) {
     #expect(!problems.isEmpty, comment)
-    let lines = 1 + bytes.count { $0 == 0x0a || $0 == 0x0d }
+    let lines = 1 + lineEnds(in: bytes)
     var last = (0, 0)
     for problem in problems {
         #expect((problem.line, problem.column) >= last, comment)

@@ -27,7 +27,8 @@ private struct ExchangeWalk {
     private var client = Conversation(.get)
     private var isIdle = true
     private(set) var isClosed = false
-    var trace: [String] = []
+    /// Put into words only for a walk that breaks a rule, as that takes longer than the walk.
+    var trace: [Any] = []
     private var upstream = Upstream.none
     private var isUnread = false
     private var isDraining = false
@@ -56,7 +57,7 @@ private struct ExchangeWalk {
         let events = possibleEvents(&random)
         let event = events[random.below(events.count)]
         let actions = client.handle(event)
-        trace.append("\(event)")
+        trace.append(event)
         note(event)
         return brokenRule(event, actions)
     }
@@ -64,7 +65,7 @@ private struct ExchangeWalk {
     /// - Parameter request: nil where its head can not be read.
     private mutating func begin(_ request: RequestTraits?) {
         client.ask(request.map { Exchange($0) } ?? .ofUnreadHead)
-        trace.append(request.map { "\($0)" } ?? "unread head")
+        if let request { trace.append(request) } else { trace.append("unread head") }
         (isIdle, isUnread, upstream) = (false, request == nil, request == nil ? .none : .connecting)
         hasBody = request.map { !$0.framing.isEmpty } ?? true
         (replied, isReplying, isKept, repetitions, announcedClose) = (false, false, true, 0, false)

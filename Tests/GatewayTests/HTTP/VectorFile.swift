@@ -1,5 +1,7 @@
 import Gateway
 import Glibc
+import Posix
+import Synchronization
 import Testing
 
 /// One message of a vector file and what must come of it. The format is told in `Tests/Corpus/http/README.md`.
@@ -29,8 +31,15 @@ enum VectorFile {
         var description: String
     }
 
-    /// Reads a file of `Tests/Corpus/http`.
-    static func load(_ name: String) throws -> [MessageVector] { try parse(try lines(of: name)) }
+    private static let loaded = Mutex<[String: [MessageVector]]>([:])
+
+    /// Reads a file of `Tests/Corpus/http`, once for all tests.
+    static func load(_ name: String) throws -> [MessageVector] {
+        if let known = loaded.withLock({ $0[name] }) { return known }
+        let vectors = try parse(try lines(of: name))
+        loaded.withLock { $0[name] = vectors }
+        return vectors
+    }
 
     static func lines(of name: String) throws -> [String] {
         let tests = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
@@ -114,7 +123,7 @@ enum VectorFile {
                     let count = Int(rest[..<space])
                 else { throw Malformed(description: "\\[ \(text)") }
                 let unit = try bytes(rest[rest.index(after: space)..<end])
-                for _ in 0..<count { result += unit }
+                result += [UInt8].cycling(unit, count: count * unit.count)
                 rest = rest[rest.index(after: end)...]
             default: throw Malformed(description: "unknown escape in \(text)")
             }

@@ -108,20 +108,22 @@ import Testing
             backend.record(try wire.message())
             _ = try wire.rest()
         }
-        let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
-        let configuration = TestGateway.configuration(
-            [mute.address], path: "/mute", clients: ClientPolicy(timeouts: timeouts))
+        var configuration = TestGateway.configuration([mute.address], path: "/mute")
         let gateway = try TestGateway(configuration, options: log.options)
-        #expect(try gateway.connect().get("/nowhere").status == 404)
         let slow = try gateway.connect()
-        try slow.send("GET / HT")
-        #expect(try slow.message().status == 408)
+        #expect(try slow.get("/nowhere").status == 404)
         do {
             let lost = try gateway.connect()
             try lost.send("GET /mute HTTP/1.1\r\nHost: a\r\n\r\n")
             #expect(gateway.wait { mute.requests.count == 1 })
             lost.resetOnClose()
         }
+        // On a kept connection the time for a head begins with its first byte, however late that is sent.
+        configuration.clients.timeouts.requestHead = .milliseconds(100)
+        gateway.publish(configuration)
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
+        try slow.send("GET / HT")
+        #expect(try slow.message().status == 408)
         let lines = try log.lines(3, gateway)
         #expect(
             lines.contains {

@@ -14,10 +14,8 @@ import Testing
         if engine == .ioUring, RingEngine.obstacle() != nil { return nil }
         var options = ProxyOptions(limits: TestGateway.limits)
         options.engine = engine
-        var clients = ClientPolicy.standard
-        clients.timeouts.requestHead = .milliseconds(500)
         return try TestGateway(
-            TestGateway.configuration([backend.address], clients: clients), options: options, secrets: secrets)
+            TestGateway.configuration([backend.address]), options: options, secrets: secrets)
     }
 
     /// The first flight of a client.

@@ -39,7 +39,7 @@ import Testing
         configuration.upstreams[0].ejection = EjectionPolicy(consecutiveFailures: 0, excessPercent: 0)
         let options = ProxyOptions(
             workers: 2, limits: TestGateway.limits,
-            pauses: ProxyPauses(ejection: .milliseconds(1), rest: .milliseconds(500)),
+            pauses: ProxyPauses(ejection: .milliseconds(1), rest: .seconds(20)),
             engine: engine)
         let gateway = try TestGateway(configuration, options: options, secrets: nil)
         let address = gateway.address

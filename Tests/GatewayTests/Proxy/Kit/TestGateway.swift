@@ -16,7 +16,7 @@ final class TestGateway {
 
     /// Routes `/` to `backends`.
     convenience init(
-        _ backends: [SocketAddress], timeouts: UpstreamTimeouts = .standard, retries: Int = 2,
+        _ backends: [SocketAddress], timeouts: UpstreamTimeouts = TestGateway.timeouts, retries: Int = 2,
         clients: ClientPolicy = .standard, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
         takesHTTP2: Bool = false
     ) throws {
@@ -53,8 +53,12 @@ final class TestGateway {
     /// A worker that ends looks at every place that it has, so that each one costs every test time.
     static let limits = ProxyLimits(clients: 4096, streams: 4096, upstreamConnections: 1024, idlePerBackend: 64)
 
+    /// A backend's thread can stall for longer than the standard allows for a handshake of TLS or HTTP/2.
+    static let timeouts = UpstreamTimeouts(connect: .seconds(20), response: .seconds(60), idle: .seconds(60))
+
     static func configuration(
-        _ backends: [SocketAddress], timeouts: UpstreamTimeouts = .standard, retries: Int = 2, path: String = "/",
+        _ backends: [SocketAddress], timeouts: UpstreamTimeouts = TestGateway.timeouts, retries: Int = 2,
+        path: String = "/",
         clients: ClientPolicy = .standard
     ) -> GatewayConfiguration {
         let upstream = Upstream(

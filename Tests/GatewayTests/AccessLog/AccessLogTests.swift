@@ -299,9 +299,14 @@ import Testing
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
         #expect(try gateway.connect().get("/early").status == 200)
-        let reader = FileDescriptor(owning: open(log.path, O_RDONLY | O_CLOEXEC))
+        let reader = FileDescriptor(owning: open(log.path, O_RDONLY | O_NONBLOCK | O_CLOEXEC))
         var buffer = [UInt8](repeating: 0, count: 4096)
-        let count = read(reader.raw, &buffer, buffer.count)
+        let descriptor = reader.raw
+        var count = 0
+        _ = gateway.wait {
+            count = read(descriptor, &buffer, buffer.count)
+            return count > 0
+        }
         #expect(String(decoding: buffer[..<max(0, count)], as: UTF8.self).contains("GET /early "))
         gateway.pool.stop(drainingUntil: .now() + .seconds(20))
     }

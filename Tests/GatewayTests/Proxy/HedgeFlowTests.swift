@@ -43,12 +43,13 @@ import Testing
         let gateway = try gateway([slow, well], algorithm: algorithm)
         let client = try gateway.connect()
         #expect(
-            gateway.wait { (try? client.get().text) == "well" && gateway.measures.hedges > 0 },
+            gateway.wait { (try? client.get().text) == "well" && gateway.measures.hedgesWon > 0 },
             "with peak EWMA the first choice is random")
-        #expect(gateway.wait { gateway.measures.hedgesWon == 1 })
+        #expect(gateway.measures.hedgesWon == 1)
         #expect(gateway.measures.retries == 0)
         #expect(isQuiet(gateway, [slow, well]))
-        #expect(well.requests.last == slow.requests.last, "both got the same request")
+        let request = try #require(well.requests.last)
+        #expect(gateway.wait { slow.requests.contains(request) }, "both got the same request")
         for _ in 0..<3 { #expect(try client.get().text == "well") }
         slow.go()
     }

@@ -67,7 +67,7 @@ import Testing
         let gateway = try gateway([slow, well], retry: RetryPolicy(tryTimeout: .milliseconds(50)))
         let client = try gateway.connect()
         for _ in 0..<2 { #expect(try client.get().text == "well") }
-        #expect(slow.requests.count == 2)
+        #expect(gateway.wait { slow.requests.count == 2 })
         #expect(gateway.wait { gateway.activeRequests(slow.address) == 0 })
     }
 

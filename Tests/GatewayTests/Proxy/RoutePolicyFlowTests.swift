@@ -74,7 +74,7 @@ import Testing
             configuration([slow, well], RoutePolicy(retry: .init(tryTimeout: .milliseconds(50)))))
         let client = try gateway.connect()
         for _ in 0..<2 { #expect(try client.get("/own").text == "well") }
-        #expect(slow.requests.count == 2, "each retry is a step of round robin")
+        #expect(gateway.wait { slow.requests.count == 2 }, "each retry is a step of round robin")
         #expect(gateway.measures.retries == 2, "counted for the upstream")
         slow.go()
     }

@@ -261,6 +261,7 @@ import Testing
         configuration.upstreams[0].version = .http2
         configuration.upstreams[0].retry.waitForBackend = .zero
         gateway.publish(configuration)
+        #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         #expect(try gateway.connect().get().status == 502)
         #expect(gateway.avoidance(backend.address)?.description.contains("Protocol not supported") == true)
     }

@@ -174,7 +174,7 @@ import Testing
         #expect(gateway.wait { backend.requests.count == 1 })
         try client.send(Frame(.reset, stream: 1, Frame.number(8)))
         #expect(gateway.wait { backend.requests.count == 2 })
-        #expect(gateway.activeRequests(backend.address) == 0)
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.pool.statistics.clientConnections == 1)
     }
 }

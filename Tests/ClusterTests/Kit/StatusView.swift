@@ -46,6 +46,7 @@ struct StatusView: Decodable {
     var quorum: Bool
     var stale: Bool
     var revision: Int
+    var olderMembers: [String]?
     var virtualAddresses: [VirtualAddress]
     var nodes: [Node]
     var upstreams: [Upstream]

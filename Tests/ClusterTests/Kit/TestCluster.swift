@@ -55,6 +55,7 @@ final class TestCluster {
         for index in backends.indices { try startBackend(index) }
         for node in nodes { try start(node.id) }
         try waitUntilServing()
+        try waitUntilAcquainted()
     }
 
     deinit {
@@ -139,6 +140,17 @@ final class TestCluster {
             return holder
         }
         try #require(holder != nil, "somebody serves the virtual address\n\(logs())")
+    }
+
+    /// A node refuses what needs a newer feature level until it has heard the level of every member.
+    private func waitUntilAcquainted() throws {
+        for node in nodes {
+            let isAcquainted = eventually { () -> Bool? in
+                guard let status = status(of: node.id) else { return nil }
+                return status.olderMembers == nil ? true : nil
+            }
+            try #require(isAcquainted == true, "gw\(node.id) has heard of all others\n\(logs())")
+        }
     }
 
     /// Waits until every running node names one leader and has applied what was committed when this was called,

@@ -83,10 +83,7 @@ extension ClusterTests {
                 .replacing("routes: [", with: "routes: [{ path: \"/page\", upstream: \"pages\", cache: \(cache) }, ")
                 .replacing(
                     "upstreams: [", with: "upstreams: [{ name: \"pages\", backends: [\"\(backend.address)\"] }, ")
-            let path = "\(cluster.directory)/pages.json5"
-            try file.write(toFile: path, atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
-            try #require(status == 0, "\(output)")
+            try cluster.putInForce(file)
             return cluster
         }
 

@@ -6,9 +6,7 @@ extension ClusterTests {
         @Test func aKeyCountsOnAllNodesUntilItsConsumerIsRemoved() throws {
             let cluster = try TestCluster()
             let route = "routes: [{ path: \"/private\", upstream: \"round-robin\", auth: [\"key\"] }, "
-            let path = "\(cluster.directory)/private.json5"
-            try cluster.gatewayFile().replacing("routes: [", with: route).write(
-                toFile: path, atomically: false, encoding: .utf8)
+            try cluster.putInForce(cluster.gatewayFile().replacing("routes: [", with: route))
             func run(_ words: String...) throws -> String {
                 let (status, output) = try cluster.runUntilTaken(words)
                 try #require(status == 0, "\(output)")
@@ -24,7 +22,7 @@ extension ClusterTests {
                     #expect(isAnswered == true, "gw\(node.id): \(wanted)\n\(cluster.logs())")
                 }
             }
-            _ = try (run("config", "apply", path), run("consumers", "add", "mobile"))
+            _ = try run("consumers", "add", "mobile")
             let key = String(try #require(run("consumers", "key", "mobile").split(separator: "\n").last))
             expectEverywhere(401, "gw_other")
             expectEverywhere(200, key)

@@ -62,11 +62,9 @@ extension ClusterTests {
                 "upstreams: [",
                 with: "upstreams: [{ name: \"app\", backends: [\"app.test:\(containers.port)\"], health: \"/\" }, "
             ).replacing("routes: [", with: "routes: [{ path: \"/app\", upstream: \"app\" }, ")
-            let file = "\(cluster.directory)/names.json5"
-            try text.write(toFile: file, atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", file])
-            try #require(status == 0, "\(output)")
+            try cluster.putInForce(text)
             expect(containers.places(0), on: cluster, "the first answer")
+            try cluster.waitUntilAllWorkersAnswer("/app") { $0.fields["x-backend"] == "c0" }
             let load = try LoadProbe(cluster.virtualAddress, path: "/app")
             try #require(load.waitForSuccesses(50))
 

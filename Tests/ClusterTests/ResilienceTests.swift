@@ -56,18 +56,15 @@ extension ClusterTests {
 extension TestCluster {
     /// Serves `/` by this one upstream, called `app`.
     fileprivate func serve(_ upstream: String) throws {
-        let (status, output) = try apply(
-            text: """
-                {
-                  virtualAddresses: ["\(virtualAddress.ip)"],
-                  listeners: [{ name: "web", port: \(virtualAddress.port) }],
-                  routes: [{ path: "/", upstream: "app" }],
-                  upstreams: [\(upstream)],
-                }
-                """)
-        try #require(status == 0, "\(output)")
-        let isServed = eventually { self.status()?.upstreams.first?.name == "app" ? true : nil }
-        try #require(isServed == true, "\(logs())")
+        try putInForce(
+            """
+            {
+              virtualAddresses: ["\(virtualAddress.ip)"],
+              listeners: [{ name: "web", port: \(virtualAddress.port) }],
+              routes: [{ path: "/", upstream: "app" }],
+              upstreams: [\(upstream)],
+            }
+            """)
     }
 
     /// What `clients` clients at a time got, each for that many requests: the name of the backend, or what went wrong.

@@ -35,10 +35,7 @@ extension ClusterTests {
             let file = cluster.gatewayFile().replacing(
                 "name: \"round-robin\",", with: "name: \"round-robin\", \(policy),")
             try #require(file.contains(policy))
-            let path = "\(cluster.directory)/scaled.json5"
-            try file.write(toFile: path, atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
-            try #require(status == 0, "\(output)")
+            try cluster.putInForce(file)
 
             // Three backends without any load are fewer than the minimum.
             #expect(eventually { calls(cluster).isEmpty ? nil : true } == true, "\(cluster.logs())")

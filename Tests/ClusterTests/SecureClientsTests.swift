@@ -25,6 +25,14 @@ extension ClusterTests {
             try text.write(toFile: file, atomically: false, encoding: .utf8)
             let (applied, said) = try cluster.runUntilTaken(["config", "apply", file])
             try #require(applied == 0, "\(said)")
+            for id in 1...3 {
+                // The thread that logs this reads the certificate before it answers for a quorum again.
+                let isRead = eventually { () -> Bool? in
+                    guard cluster.log(of: id).contains("revision 2 by") else { return nil }
+                    return cluster.status(of: id)?.quorum == true ? true : nil
+                }
+                try #require(isRead == true, "\(cluster.logs())")
+            }
             return (cluster, ports[3])
         }
 

@@ -54,13 +54,8 @@ extension ClusterTests {
                     authProviders: [{ name: "accounts", type: "jwt", keys: "http://\(issuer.address)/keys" }],
                     routes: [{ path: "/secured", upstream: "round-robin", auth: ["accounts"] },
                     """)
-            let path = "\(cluster.directory)/secured.json5"
-            try file.write(toFile: path, atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
-            try #require(status == 0, "\(output)")
+            try cluster.putInForce(file)
             for node in cluster.nodes {
-                // Before that, the former configuration lets everybody in.
-                try #require(answers(node.proxy, try TestKeyServer.forgedToken(), 401), "\(cluster.logs())")
                 try #require(answers(node.proxy, try issuer.token(), 200), "\(cluster.logs())")
             }
             return cluster
@@ -121,10 +116,12 @@ extension ClusterTests {
             let node = try cluster.leader() % 3 + 1
             cluster.kill(node)
             try cluster.start(node)
+            try cluster.waitUntilInForce()
             #expect(answers(cluster.nodes[node - 1].proxy, token, 200), "\(cluster.logs())")
             // All of them have to find the keys in the log.
             for node in 1...3 { cluster.kill(node) }
             for node in 1...3 { try cluster.start(node) }
+            try cluster.waitUntilInForce()
             for node in cluster.nodes { #expect(answers(node.proxy, token, 200), "\(cluster.logs())") }
             #expect(issuer.requests.count == asked)
         }

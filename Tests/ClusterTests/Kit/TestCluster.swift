@@ -34,6 +34,8 @@ final class TestCluster {
     let virtualAddress: SocketAddress
     private(set) var nodes: [Node]
     private(set) var backends: [Backend]
+    /// What only the file of the last `putInForce` answers.
+    private var mark = ""
 
     /// Starts the backends and all nodes, and waits until the virtual address is served. `more` are further members of all node
     /// files.
@@ -171,6 +173,36 @@ final class TestCluster {
 
     func leader() throws -> Int {
         try #require(eventually { status()?.leader }, "there is a leader\n\(logs())")
+    }
+
+    /// Applies a gateway file and waits until all workers route by it; the command alone returns at the commit.
+    func putInForce(_ text: String) throws {
+        try waitUntilAcquainted()
+        mark = "mark-\(UInt64.random(in: 0...UInt64.max))"
+        let routes = "routes: [{ path: \"/in-force\", respond: { body: \"\(mark)\" } }, "
+        let (status, output) = try apply(text: text.replacing("routes: [", with: routes))
+        try #require(status == 0, "\(output)")
+        try waitUntilInForce()
+    }
+
+    /// Also for a node that was killed: it may begin with the file before the last `putInForce`.
+    func waitUntilInForce() throws {
+        try waitUntilAllWorkersAnswer("/in-force") { $0.body == mark }
+    }
+
+    /// The kernel spreads connections over the two workers of a node, so that many in a row meet both.
+    func waitUntilAllWorkersAnswer(_ path: String, _ isWanted: (BlockingClient.Response) -> Bool) throws {
+        for node in running {
+            let isAnswered = eventually { () -> Bool? in
+                for _ in 0..<24 {
+                    guard let response = try? BlockingClient.get(node.proxy, path), isWanted(response) else {
+                        return nil
+                    }
+                }
+                return true
+            }
+            try #require(isAnswered == true, "all workers of gw\(node.id) answer \(path) as wanted\n\(logs())")
+        }
     }
 
     /// Runs the command line against this cluster; the exit status and what it printed.

@@ -15,7 +15,7 @@ extension ClusterTests {
 
         @Test func sixMistakesGiveSixLinesAndChangeNothing() throws {
             let cluster = try SharedCluster.get()
-            let before = try #require(cluster.status()).revision
+            let before = try cluster.confirmedStatus().revision
             let broken = """
                 {
                   virtualAdresses: ["127.0.0.9"],
@@ -29,12 +29,12 @@ extension ClusterTests {
             let lines = output.split(separator: "\n")
             #expect(lines.count == 6, "\(output)")
             for line in lines { #expect(line.contains(".json5:") && line.contains(";"), "\(line)") }
-            #expect(cluster.status()?.revision == before)
+            #expect(try cluster.confirmedStatus().revision == before)
         }
 
         @Test func aGoodFileIsSeenByAllNodes() throws {
             let cluster = try SharedCluster.get()
-            let before = try #require(cluster.status()).revision
+            let before = try cluster.confirmedStatus().revision
             #expect(try cluster.applyGatewayFile(comment: "for all").status == 0)
             for id in 1...3 {
                 #expect(eventually { cluster.status(of: id)?.revision == before + 1 ? true : nil } == true)
@@ -45,8 +45,8 @@ extension ClusterTests {
             let cluster = try SharedCluster.get()
             #expect(try cluster.applyGatewayFile(comment: "good").status == 0)
             #expect(try cluster.applyGatewayFile(comment: "regretted").status == 0)
-            let before = try #require(cluster.status()).revision
-            let changed = try cluster.run(["config", "diff"]).output
+            let before = try cluster.confirmedStatus().revision
+            let changed = try cluster.runUntilTaken(["config", "diff"]).output
             #expect(changed.contains("-// good") && changed.contains("+// regretted"), "\(changed)")
             try cluster.waitUntilLevel()
             let start = Instant.now()
@@ -60,15 +60,16 @@ extension ClusterTests {
             for id in 1...3 {
                 #expect(eventually { cluster.status(of: id)?.revision == before + 1 ? true : nil } == true)
             }
-            #expect(try cluster.run(["config", "show"]).output.contains("// good"))
-            #expect(try cluster.run(["config", "history"]).output.contains("back to \(before - 1) (in force)"))
-            #expect(try cluster.run(["events"]).output.contains("configuration \(before + 1) applied"))
+            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// good"))
+            #expect(
+                try cluster.runUntilTaken(["config", "history"]).output.contains("back to \(before - 1) (in force)"))
+            #expect(try cluster.runUntilTaken(["events"]).output.contains("configuration \(before + 1) applied"))
         }
 
         @Test func aHundredReloadsUnderLoadFailNoRequest() throws {
             let cluster = try TestCluster(nodes: 1)
             let node = cluster.nodes[0]
-            let before = try #require(cluster.status()).revision
+            let before = try cluster.confirmedStatus().revision
             let sockets = listeningSockets(on: node.proxy)
             #expect(!sockets.isEmpty)
             let load = try LoadProbe(node.proxy)
@@ -86,11 +87,11 @@ extension ClusterTests {
 
         @Test func anOlderRevisionIsRefused() throws {
             let cluster = try SharedCluster.get()
-            let before = try #require(cluster.status()).revision
+            let before = try cluster.confirmedStatus().revision
             #expect(try cluster.applyGatewayFile(comment: "one", ifRevision: before).status == 0)
             let (status, output) = try cluster.applyGatewayFile(comment: "two", ifRevision: before)
             #expect(status == 1 && output.contains("revision"), "\(output)")
-            #expect(try cluster.run(["config", "show"]).output.contains("// one"))
+            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// one"))
         }
     }
 }

@@ -20,9 +20,12 @@ extension ClusterTests {
             var gaps: [Double] = []
             for round in 1...rounds {
                 try cluster.waitUntilLevel()
-                let (applied, text) = try cluster.applyGatewayFile(comment: "round \(round)")
-                try #require(applied == 0, "round \(round): \(text)")
-                let before = try #require(cluster.status())
+                // With this timing a busy machine elects at any time, which leaves the outcome of a change open.
+                let isApplied = eventually { () -> Bool? in
+                    (try? cluster.applyGatewayFile(comment: "round \(round)"))?.status == 0 ? true : nil
+                }
+                try #require(isApplied == true, "round \(round)\n\(cluster.logs())")
+                let before = try cluster.confirmedStatus()
                 let leader = try cluster.leader()
 
                 let load = try LoadProbe(cluster.virtualAddress)
@@ -33,18 +36,17 @@ extension ClusterTests {
                 gaps.append(outcome.longestGap.milliseconds)
 
                 cluster.kill(leader)
-                let after = try #require(
-                    eventually {
-                        cluster.status().flatMap { $0.leader != nil && $0.term > before.term ? $0 : nil }
-                    }, "round \(round): another node leads in a later term\n\(cluster.logs())")
-                #expect(after.leader != leader)
+                let after = try cluster.confirmedStatus()
+                #expect(
+                    after.leader != leader && after.term > before.term,
+                    "round \(round): another node leads in a later term\n\(cluster.logs())")
                 #expect(after.revision == before.revision, "the committed configuration is there")
                 let healthy = after.upstreams.allSatisfy { $0.backends.allSatisfy(\.healthy) }
                 #expect(healthy, "health is intact: \(after.upstreams)")
 
                 try cluster.start(leader)
                 try cluster.waitUntilLevel()
-                let shown = try cluster.run(["config", "show"])
+                let shown = try cluster.runUntilTaken(["config", "show"])
                 #expect(shown.status == 0 && shown.output.contains("// round \(round)"))
             }
             gaps.sort()
@@ -114,14 +116,14 @@ extension ClusterTests {
             let cluster = try TestCluster()
             let (applied, text) = try cluster.applyGatewayFile(comment: "kept over a blackout")
             try #require(applied == 0, "\(text)")
-            let revision = try #require(cluster.status()).revision
+            let revision = try cluster.confirmedStatus().revision
             (1...3).forEach { cluster.killAtOnce($0) }
             (1...3).forEach { cluster.kill($0) }
             for id in 1...3 { try cluster.start(id) }
             try cluster.waitUntilServing()
             try cluster.waitUntilLevel()
             for id in 1...3 { #expect(cluster.status(of: id)?.revision == revision) }
-            #expect(try cluster.run(["config", "show"]).output.contains("// kept over a blackout"))
+            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// kept over a blackout"))
         }
     }
 }

@@ -28,7 +28,7 @@ extension ClusterTests {
             try cluster.waitUntilServing()
             #expect(
                 eventually { cluster.log(of: 3).contains("must not mix") ? true : nil } == true, "\(cluster.logs())")
-            #expect(eventually { (try? cluster.run(["config", "show"]))?.output.contains("// saved") } == true)
+            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// saved"))
             #expect(try cluster.runUntilTaken(["keys", "get", "flags/checkout"]).output.contains("on"))
 
             // Nor does one that comes back as it was.
@@ -65,7 +65,7 @@ extension ClusterTests {
 
             try cluster.start(1)
             try cluster.waitUntilServing()
-            #expect(eventually { (try? cluster.run(["config", "show"]))?.output.contains("// kept") } == true)
+            #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// kept"))
             #expect(eventually { cluster.memberIDs() == [1] ? true : nil } == true, "\(cluster.memberIDs())")
             for id in 4...5 { try cluster.join(id) }
             #expect(cluster.memberIDs() == [1, 4, 5])

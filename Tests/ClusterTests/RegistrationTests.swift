@@ -57,7 +57,7 @@ extension ClusterTests {
                 isListed(cluster, by: survivor, address) == false ? true : nil
             }
             #expect(isGone == true, "\(cluster.logs())")
-            let (_, events) = try cluster.run(["events"])
+            let (_, events) = try cluster.runUntilTaken(["events"])
             #expect(events.contains("removed: registration web-7 expired"), "\(events)")
         }
     }

@@ -46,11 +46,11 @@ extension ClusterTests {
                 #expect(agreed == true, "\(cluster.logs())")
             }
             #expect(calls(cluster) == ["round-robin 5 1"])
-            let leader = try cluster.leader()
-            let isSaid = eventually {
-                cluster.log(of: leader).contains("scaling: hook output: called") ? true : nil
+            let speaker = eventually {
+                (1...3).first { cluster.log(of: $0).contains("scaling: hook output: called") }
             }
-            #expect(isSaid == true)
+            #expect(speaker != nil)
+            let leader = try cluster.leader()
             cluster.kill(leader)
             let next = try #require(eventually { cluster.status()?.leader.flatMap { $0 == leader ? nil : $0 } })
             // Longer than a new leader waits for news of a hook whose end it does not know.
@@ -59,10 +59,11 @@ extension ClusterTests {
                 Instant.now() - begin > .seconds(8) ? true : nil
             }
             #expect(isPatient == true && calls(cluster) == ["round-robin 5 1"])
-            #expect(scaling(cluster, seenBy: next)?.contains("\"desired\" : 5") == true)
+            let shown = eventually { scaling(cluster, seenBy: next) }
+            #expect(shown?.contains("\"desired\" : 5") == true)
             let metrics = try BlockingClient.get(cluster.nodes[next - 1].admin, "/metrics").body
             #expect(metrics.contains("gwnode_upstream_desired_backends{upstream=\"round-robin\"} 5"))
-            #expect(try cluster.run(["events"], asking: [next]).output.contains("needs 5 backends, decision 1"))
+            #expect(try cluster.runUntilTaken(["events"]).output.contains("needs 5 backends, decision 1"))
         }
     }
 }

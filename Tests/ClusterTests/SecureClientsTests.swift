@@ -66,8 +66,12 @@ extension ClusterTests {
                 let hasKey = eventually { cluster.log(of: id).contains("rotated the session ticket key") ? true : nil }
                 #expect(hasKey == true, "\(cluster.logs())")
             }
-            _ = try connect(cluster, port: port, "\(version) -sess_out \(session)")
-            let holder = try #require(cluster.status()?.virtualAddresses.first?.holder)
+            let isSaved = eventually { () -> Bool? in
+                let said = try? connect(cluster, port: port, "\(version) -sess_out \(session)")
+                return said?.contains("HTTP/1.1 200 OK") == true ? true : nil
+            }
+            try #require(isSaved == true, "\(cluster.logs())")
+            let holder = try cluster.leader()
             cluster.kill(holder)
             try cluster.waitUntilServing()
             let resumed = eventually { () -> String? in

@@ -171,8 +171,20 @@ final class TestCluster {
         try #require(level == true, "all nodes are level\n\(logs())")
     }
 
+    /// A status that a quorum confirms. During an election a node tells what it has, which may be old.
+    func confirmedStatus() throws -> StatusView {
+        let found = eventually { () -> StatusView? in
+            for node in running {
+                if let status = status(of: node.id), status.quorum, status.leader != nil { return status }
+            }
+            return nil
+        }
+        return try #require(found, "there is a leader with a quorum\n\(logs())")
+    }
+
     func leader() throws -> Int {
-        try #require(eventually { status()?.leader }, "there is a leader\n\(logs())")
+        let status = try confirmedStatus()
+        return try #require(status.leader)
     }
 
     /// Applies a gateway file and waits until all workers route by it; the command alone returns at the commit.

@@ -6,7 +6,7 @@ extension ClusterTests {
         @Test func aKilledBackendCostsNoRequestAndComesBack() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilLevel()
-            let load = try LoadProbe(cluster.virtualAddress, path: "/round-robin")
+            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/round-robin")
             try #require(load.waitForSuccesses(50))
             let killed = cluster.backends[1].address.description
             cluster.killBackend(1)
@@ -25,7 +25,7 @@ extension ClusterTests {
                 #expect(healthy == true, "node \(id) sees it recovered")
             }
             let again = eventually {
-                (try? BlockingClient.get(cluster.virtualAddress, "/round-robin"))?.fields["x-backend"] == "b2" ? 1 : nil
+                (try? BlockingClient.get(cluster.nodes[0].proxy, "/round-robin"))?.fields["x-backend"] == "b2" ? 1 : nil
             }
             #expect(again != nil, "it serves again")
             let outcome = load.stop()
@@ -46,8 +46,13 @@ extension ClusterTests {
         }
 
         @Test func eachAlgorithmDoesWhatItsNameSays() throws {
-            let cluster = try TestCluster()
-            try cluster.waitUntilLevel()
+            let cluster = try TestCluster(nodes: 1)
+            // The first check alone decides, and one that comes too late takes a backend out of its turn.
+            let areUp = eventually { () -> Bool? in
+                let backends = cluster.status()?.upstreams.flatMap(\.backends) ?? []
+                return !backends.isEmpty && backends.allSatisfy { $0.reason == "status 200" } ? true : nil
+            }
+            try #require(areUp == true, "\(cluster.logs())")
             let inTurn = cluster.names(9, "/round-robin")
             #expect((3..<9).allSatisfy { inTurn[$0] == inTurn[$0 - 3] } && Set(inTurn).count == 3, "\(inTurn)")
             let weighted = cluster.names(18, "/weighted")
@@ -73,6 +78,6 @@ extension StatusView.Backend {
 extension TestCluster {
     /// Which backends answered `count` requests, each on a connection of its own.
     func names(_ count: Int, _ path: String) -> [String] {
-        (0..<count).map { _ in (try? BlockingClient.get(virtualAddress, path))?.fields["x-backend"] ?? "nobody" }
+        (0..<count).map { _ in (try? BlockingClient.get(nodes[0].proxy, path))?.fields["x-backend"] ?? "nobody" }
     }
 }

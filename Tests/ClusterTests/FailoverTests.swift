@@ -54,7 +54,7 @@ extension ClusterTests {
         }
 
         @Test func aKilledFollowerCostsNoRequest() throws {
-            let cluster = try TestCluster()
+            let cluster = try TestCluster(timing: .wan)
             for round in 1...rounds {
                 try cluster.waitUntilLevel()
                 let leader = try cluster.leader()

@@ -65,13 +65,13 @@ extension ClusterTests {
             try cluster.putInForce(text)
             expect(containers.places(0), on: cluster, "the first answer")
             try cluster.waitUntilAllWorkersAnswer("/app") { $0.fields["x-backend"] == "c0" }
-            let load = try LoadProbe(cluster.virtualAddress, path: "/app")
+            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/app")
             try #require(load.waitForSuccesses(50))
 
             let changed = Instant.now()
             server.change { $0.records["app.test"] = containers.records(0, 1) }
             let isUsed = eventually {
-                (try? BlockingClient.get(cluster.virtualAddress, "/app"))?.fields["x-backend"] == "c1" ? true : nil
+                (try? BlockingClient.get(cluster.nodes[0].proxy, "/app"))?.fields["x-backend"] == "c1" ? true : nil
             }
             #expect(isUsed == true, "\(cluster.logs())")
             print("a new address had its first request after \(Instant.now() - changed)")
@@ -92,10 +92,10 @@ extension ClusterTests {
 
             // A leader that never had an answer has what the cluster knew.
             cluster.kill(try cluster.leader())
-            _ = try cluster.leader()
+            let next = cluster.nodes[try cluster.leader() - 1]
             try cluster.waitUntilServing()
             expect(containers.places(1, 2), on: cluster, "under another leader")
-            #expect((try? BlockingClient.get(cluster.virtualAddress, "/app"))?.status == 200)
+            #expect((try? BlockingClient.get(next.proxy, "/app"))?.status == 200)
 
             let again = try NameServer(zone, at: server.address)
             defer { again.stop() }

@@ -69,7 +69,7 @@ extension TestCluster {
 
     /// What `clients` clients at a time got, each for that many requests: the name of the backend, or what went wrong.
     fileprivate func load(clients: Int, requests: Int) throws -> [String] {
-        let address = virtualAddress
+        let address = nodes[0].proxy
         let answers = Answers()
         let threads = try (0..<clients).map { _ in
             try Thread(name: "client") {

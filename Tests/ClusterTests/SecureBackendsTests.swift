@@ -92,7 +92,7 @@ extension ClusterTests {
         /// Workers hear of a backend's recovery a moment after the status.
         private static func page(of cluster: TestCluster) -> String? {
             eventually {
-                let answer = try? BlockingClient.get(cluster.virtualAddress, "/page")
+                let answer = try? BlockingClient.get(cluster.nodes[0].proxy, "/page")
                 return answer?.status == 200 ? answer?.body : nil
             }
         }
@@ -180,7 +180,7 @@ extension ClusterTests {
             let problem = eventually { cluster.status()?.nodes[0].problems.first }
             #expect(problem?.contains("cannot use ") == true, "\(problem ?? cluster.logs())")
             #expect(problem?.contains("trusted.crt") == true)
-            #expect((try? BlockingClient.get(cluster.virtualAddress, "/page"))?.status == 200)
+            #expect((try? BlockingClient.get(cluster.nodes[0].proxy, "/page"))?.status == 200)
             withExtendedLifetime(server) {}
         }
     }

@@ -20,7 +20,7 @@ extension ClusterTests {
             let log = cluster.log(of: other)
             #expect(log.contains("cannot read") && log.contains("start the newest version"), "\(log)")
             #expect(try cluster.runUntilTaken(["keys", "put", "flags/second", "on"]).status == 0)
-            #expect(try BlockingClient.get(cluster.virtualAddress).status == 200)
+            try cluster.waitUntilServing()
         }
 
         /// In the place of the next one, whose term it has, so that the leader takes it for its own.

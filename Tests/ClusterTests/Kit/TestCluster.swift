@@ -26,8 +26,9 @@ final class TestCluster {
         var process: ChildProcess?
     }
 
-    /// The profile of the nodes' `timing`: with `cautious` a busy machine does not elect needlessly.
-    enum Timing: String { case lan, cautious }
+    /// The profile of the nodes' `timing`: with `cautious` a busy machine seldom elects needlessly. `wan` is for tests
+    /// that no election may disturb, and takes two seconds more to begin.
+    enum Timing: String { case lan, cautious, wan }
 
     let directory: String
     let timing: Timing

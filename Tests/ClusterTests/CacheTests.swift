@@ -109,8 +109,20 @@ extension ClusterTests {
             return askers
         }
 
-        /// On a busy machine, the owner of a page may give no sign in time, so that another node has fetched it, too, before the
-        /// many come: then the next page counts.
+        /// What the nodes count of pages that another one did not bring.
+        private func failedFetches(_ cluster: TestCluster) throws -> [Substring] {
+            var lines: [Substring] = []
+            for node in cluster.nodes {
+                let page = try BlockingClient.get(node.admin, "/metrics").body
+                for line in page.split(separator: "\n") where line.hasPrefix("gwnode_cache_node_requests_total{") {
+                    if line.contains("failed") { lines.append(line) }
+                }
+            }
+            return lines
+        }
+
+        /// On a busy machine, the owner of a page may give no sign in time, so that another node fetches it, too:
+        /// then the next page counts.
         @Test func oneRequestBringsAnExpiredPageToAllNodes() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
@@ -118,6 +130,7 @@ extension ClusterTests {
             var counts: [Int] = []
             while counts.last != 1, counts.count < 20 {
                 let path = "/page/\(counts.count)"
+                let failed = try failedFetches(cluster)
                 try expire([path], at: cluster.nodes)
                 let before = backend.requests(for: path)
                 backend.hold(true)
@@ -130,7 +143,8 @@ extension ClusterTests {
                 backend.hold(false)
                 for asker in askers { #expect(try asker.answer().status == 200) }
                 counts.append(backend.requests(for: path) - before)
-                #expect(!isShared || counts.last == 1)
+                let wasInTime = try failedFetches(cluster) == failed
+                if isShared { #expect(counts[counts.count - 1] <= (wasInTime ? 1 : cluster.nodes.count)) }
             }
             print("cache: \(Self.clients) clients of three nodes led to so many requests: \(counts)")
             #expect(counts.last == 1, "\(counts)\n\(cluster.logs())")

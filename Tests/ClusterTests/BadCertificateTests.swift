@@ -73,7 +73,11 @@ extension ClusterTests {
             let (good, bad) = (try #require(shops.serial("good")), try #require(shops.serial("bad")))
             try shops.spoil("bad")
             try shops.certify("good")
-            #expect(eventually { shops.serial("good") != good ? true : nil } == true, "\(shops.cluster.logs())")
+            let isRenewed = eventually { () -> Bool? in
+                guard let serial = shops.serial("good") else { return nil }
+                return serial != good ? true : nil
+            }
+            #expect(isRenewed == true, "\(shops.cluster.logs())")
             #expect(shops.serial("bad") == bad)
             let said = eventually { shops.problem }
             #expect(said?.contains("cannot use ") == true && said?.contains("/bad.crt: ") == true, "\(said ?? "")")
@@ -91,7 +95,7 @@ extension ClusterTests {
             #expect(shops.serial("bad") == nil)
             #expect(shops.logs("clients that ask for its names get another certificate"))
             // What this process never had can not be lost by another.
-            let upgrade = try shops.cluster.run(["upgrade"])
+            let upgrade = try shops.cluster.runUntilTaken(["upgrade"])
             #expect(upgrade.status == 0, "\(upgrade.output)")
             #expect(shops.serial("good") != nil)
             try shops.certify("bad")
@@ -103,13 +107,13 @@ extension ClusterTests {
             let bad = try #require(shops.serial("bad"))
             try shops.spoil("bad")
             #expect(eventually { shops.problem } != nil)
-            let refused = try shops.cluster.run(["upgrade"])
+            let refused = try shops.cluster.runUntilTaken(["upgrade"])
             #expect(refused.status == 1 && refused.output.contains("/bad.crt: "), "\(refused.output)")
             #expect(refused.output.contains("fix it first"), "\(refused.output)")
             #expect(shops.serial("bad") == bad && shops.cluster.nodes[0].process?.poll() == nil)
             try shops.certify("bad")
             #expect(eventually { shops.problem == nil ? true : nil } == true)
-            let done = try shops.cluster.run(["upgrade"])
+            let done = try shops.cluster.runUntilTaken(["upgrade"])
             #expect(done.status == 0, "\(done.output)")
             #expect(shops.serial("bad") != nil && shops.serial("good") != nil)
         }

@@ -46,7 +46,7 @@ extension ClusterTests {
             #expect(
                 cut.status == 1 && cut.output.contains("only 0 of 1 voters would remain, which is no quorum"),
                 "\(cut.output)")
-            #expect(try cluster.run(["status"]).status == 0)
+            #expect(eventually { (try? cluster.run(["status"]))?.status == 0 ? true : nil } == true)
         }
 
         @Test func aDemoHasNoCablesToCut() throws {

@@ -38,7 +38,8 @@ extension ClusterTests {
             // Somebody takes it away: the holder finds out, resigns, and whoever leads then claims it.
             try "nobody\n".write(toFile: "\(cluster.directory)/association", atomically: false, encoding: .utf8)
             #expect(holder(of: cluster, otherThan: first) != nil, "\(cluster.logs())")
-            #expect(cluster.log(of: second).contains("resigning as leader, another program removed the address"))
+            let reason = "resigning as leader, another program removed the address"
+            #expect(eventually { cluster.log(of: second).contains(reason) ? true : nil } == true, "\(cluster.logs())")
 
             // A stop releases it; alone, the last one has no quorum and may not claim.
             for node in cluster.running { cluster.kill(node.id, signal: SIGTERM) }

@@ -42,6 +42,7 @@ extension ClusterTests {
             // One of the same time that is not renewed: when it goes, what the new leader granted anew is over.
             let silent = SocketAddress("127.0.0.1:1")!
             try #require(eventually { register(cluster, silent, as: "silent") } != nil, "\(cluster.logs())")
+            for node in 1...3 { #expect(eventuallyRenewed { isListed(cluster, by: node, silent) == true } == true) }
             cluster.kill(try cluster.leader())
             let survivor = try cluster.leader()
             var renewals: [String] = []

@@ -242,13 +242,18 @@ final class TestCluster {
             TestCluster.binary, arguments, output: output.raw, environment: ["GWNODE_ADMIN=\(admins)"])
     }
 
-    /// Kills nodes of this cluster that others started.
+    /// Kills nodes of this cluster that others started, and waits until they can write to its directory no more.
     func killStrays() {
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
-            guard let pid = pid_t(name), let words = try? readFile("/proc/\(pid)/cmdline", limit: 65536),
-                String(decoding: words, as: UTF8.self).contains("\(directory)/gw")
-            else { continue }
-            _ = Glibc.kill(pid, SIGKILL)
+        _ = eventually { () -> Bool? in
+            var areGone = true
+            for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
+                guard let pid = pid_t(name), let words = try? readFile("/proc/\(pid)/cmdline", limit: 65536),
+                    String(decoding: words, as: UTF8.self).contains("\(directory)/gw")
+                else { continue }
+                _ = Glibc.kill(pid, SIGKILL)
+                areGone = false
+            }
+            return areGone ? true : nil
         }
     }
 

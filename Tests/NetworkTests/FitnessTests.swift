@@ -6,9 +6,9 @@ import Testing
 /// The address is where clients are served.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct FitnessTests {
-    /// The holder is well otherwise, and leads.
+    /// The holder is well otherwise, and leads: with this timing the address moves for no other reason.
     @Test func aHolderThatCanNotOpenAPortHandsTheAddressOver() throws {
-        let cluster = try NetworkCluster()
+        let cluster = try NetworkCluster(timing: PlannedMoveTests.timing)
         let former = try cluster.holder()
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
@@ -16,7 +16,7 @@ struct FitnessTests {
         defer { end(other) }
         try cluster.serve(ports: [8080, 8081], asking: former)
         let next = try cluster.holder(otherThan: former)
-        #expect(get(SocketAddress("\(NetworkCluster.virtualAddress):8081")!, within: .seconds(1)))
+        #expect(get(SocketAddress("\(NetworkCluster.virtualAddress):8081")!, within: .seconds(20)))
         #expect(cluster.log("gw\(former)").contains("moving the virtual addresses to gw\(next)"))
         #expect(observer.violations.isEmpty, "two owners at one time\n\(cluster.logs())")
     }
@@ -30,6 +30,11 @@ struct FitnessTests {
         let other = try cluster.occupy(port: 8080, at: unfit)
         defer { end(other) }
         try cluster.start(unfit)
+        // Before the holder has heard of it, the transfer would be carried out.
+        let isKnown = eventually(every: 25) { () -> Bool? in
+            cluster.status(of: holder)?.contains("gw\(unfit): cannot listen on") == true ? true : nil
+        }
+        try #require(isKnown == true, "\(cluster.logs())")
         let isRefused = eventually { () -> Bool? in
             guard let order = try? cluster.beginOrder(["leader", "transfer", "--to", "gw\(unfit)"], at: holder) else {
                 return nil

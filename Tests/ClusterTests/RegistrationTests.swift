@@ -10,7 +10,7 @@ extension ClusterTests {
                 guard var client = try? BlockingClient(node.admin) else { continue }
                 let response = try? client.request(
                     "PUT", "/v1/upstreams/round-robin/registrations/\(id)",
-                    body: "{\"address\": \"\(address)\", \"ttlSeconds\": 8}")
+                    body: "{\"address\": \"\(address)\", \"ttlSeconds\": 5}")
                 if let response, response.status == 200 { return response.body }
             }
             return nil
@@ -54,7 +54,7 @@ extension ClusterTests {
             #expect(!renewals.isEmpty && renewals.allSatisfy { $0.contains("\"renewed\" : true") }, "\(renewals)")
             #expect(isListed(cluster, by: survivor, address) == true, "\(cluster.logs())")
 
-            let isGone = eventually(within: .seconds(60)) {
+            let isGone = eventually(within: .seconds(60), every: 100) {
                 isListed(cluster, by: survivor, address) == false ? true : nil
             }
             #expect(isGone == true, "\(cluster.logs())")

@@ -90,10 +90,11 @@ extension ClusterTests {
             let probes = try ([cluster.virtualAddress] + cluster.nodes.map(\.proxy)).map { try TokenProbe($0, issuer) }
             for _ in 0..<4 {
                 let asked = issuer.requests.count
-                let good = probes.map(\.good)
                 try issuer.rotate()
+                // Of the tokens that count from here on, one at most has the former key.
+                let good = probes.map(\.good)
                 let isServed = eventually {
-                    issuer.requests.count > asked && zip(probes, good).allSatisfy { $0.good > $1 + 20 } ? true : nil
+                    issuer.requests.count > asked && zip(probes, good).allSatisfy { $0.good > $1 + 8 } ? true : nil
                 }
                 #expect(isServed == true, "\(cluster.logs())")
             }

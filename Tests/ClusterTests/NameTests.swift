@@ -47,7 +47,7 @@ extension ClusterTests {
             sourceLocation: SourceLocation = #_sourceLocation
         ) {
             for node in cluster.nodes where node.process != nil {
-                let isSame = eventually { backends(cluster, at: node.id) == places ? true : nil }
+                let isSame = eventually(every: 25) { backends(cluster, at: node.id) == places ? true : nil }
                 #expect(isSame == true, "\(what), gw\(node.id)\n\(cluster.logs())", sourceLocation: sourceLocation)
             }
         }
@@ -65,7 +65,7 @@ extension ClusterTests {
             try cluster.putInForce(text)
             expect(containers.places(0), on: cluster, "the first answer")
             try cluster.waitUntilAllWorkersAnswer("/app") { $0.fields["x-backend"] == "c0" }
-            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/app")
+            let load = try LoadProbe(cluster.nodes[0].proxy, path: "/app", pauseMilliseconds: 1)
             try #require(load.waitForSuccesses(50))
 
             let changed = Instant.now()
@@ -80,7 +80,7 @@ extension ClusterTests {
             expect(containers.places(1, 2), on: cluster, "another one gone")
 
             server.stop()
-            let problem = eventually { () -> String? in
+            let problem = eventually(every: 100) { () -> String? in
                 guard let (_, text) = try? cluster.run(["status"]) else { return nil }
                 return text.contains("cannot resolve app.test") ? text : nil
             }

@@ -62,7 +62,7 @@ extension ClusterTests {
 
         /// Each of `nodes` holds one, and serves it.
         private func waitUntilBalanced(_ cluster: TestCluster, _ addresses: [IPAddress], over nodes: Set<Int>) throws {
-            let isBalanced = eventually { Set(holders(cluster).compactMap(\.self)) == nodes ? true : nil }
+            let isBalanced = eventually(every: 50) { Set(holders(cluster).compactMap(\.self)) == nodes ? true : nil }
             try #require(isBalanced == true, "\(holders(cluster))\n\(cluster.logs())")
             try checkServed(cluster, addresses)
         }

@@ -160,7 +160,7 @@ struct SpreadTests {
     }
 
     private func waitUntilBalanced(_ cluster: NetworkCluster) throws {
-        let isBalanced = eventually { () -> Bool? in
+        let isBalanced = eventually(every: 50) { () -> Bool? in
             let holders = Self.addresses.map { (try? cluster.network.holders(of: $0)) ?? [] }
             return holders.allSatisfy { $0.count == 1 } && Set(holders.map { $0[0] }).count == 3 ? true : nil
         }

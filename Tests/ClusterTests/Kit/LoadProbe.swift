@@ -1,3 +1,4 @@
+import Glibc
 import Posix
 import Synchronization
 
@@ -19,7 +20,9 @@ final class LoadProbe: Sendable {
     private let state = Mutex(State())
     private let thread = Mutex<Thread?>(nil)
 
-    init(_ address: SocketAddress, path: String = "/", timeoutMilliseconds: Int = 10_000) throws {
+    init(
+        _ address: SocketAddress, path: String = "/", timeoutMilliseconds: Int = 10_000, pauseMilliseconds: Int32 = 0
+    ) throws {
         let thread = try Thread(name: "load") { [self] in
             while !state.withLock({ $0.stopping }) {
                 do throws(BlockingClient.Failure) {
@@ -28,6 +31,7 @@ final class LoadProbe: Sendable {
                 } catch {
                     noteFailure("\(error)")
                 }
+                if pauseMilliseconds > 0 { _ = poll(nil, 0, pauseMilliseconds) }
             }
         }
         self.thread.withLock { $0 = thread }

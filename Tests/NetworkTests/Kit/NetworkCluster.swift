@@ -195,7 +195,7 @@ final class NetworkCluster {
 
     /// Waits until one node alone has the virtual address and the client is served by it.
     func holder(otherThan former: Int? = nil) throws -> Int {
-        let found = eventually { () -> Int? in
+        let found = eventually(every: 20) { () -> Int? in
             guard let holders = try? network.holders(of: Self.virtualAddress), holders.count == 1,
                 holders[0] != former, isServing(), (try? network.neighbour(of: Self.virtualAddress)) == holders[0]
             else { return nil }
@@ -228,7 +228,7 @@ final class NetworkCluster {
     func waitUntilWell(_ node: Int) throws {
         let entry = VirtualNetwork.entry(to: node)
         let question = entry.arguments + [Self.binary!, "status", "--admin", "127.0.0.1:8091"]
-        let isWell = eventually {
+        let isWell = eventually(every: 25) {
             (try? launch(entry.path, question, log: "status").wait()) == .exited(status: 0) ? true : nil
         }
         try #require(isWell == true, "gw\(node) finds all well\n\(logs())")

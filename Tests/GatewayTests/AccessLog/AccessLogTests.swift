@@ -32,6 +32,7 @@ import Testing
     }
 
     @Test func jsonLineIsAnObject() throws {
+        let start = Instant.now()
         let log = try TestLog(.json)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
@@ -51,7 +52,11 @@ import Testing
         #expect(
             last.contains(
                 "\"referer\":\"a\\u0022b\\u005cc\\u00c3\\u00a9\\u0009d\",\"userAgent\":\"e\",\"requestId\":\""))
-        #expect(last.contains("\"host\":\"test\",\"status\":200,\"bytes\":3,\"complete\":true,\"seconds\":0."))
+        #expect(last.contains("\"host\":\"test\",\"status\":200,\"bytes\":3,\"complete\":true,\"seconds\":"))
+        let fields: [Substring] = last.split(separator: ",")
+        let time = try #require(fields.first { $0.hasPrefix("\"seconds\":") })
+        let seconds = try #require(Double(String(time.dropFirst(10))))
+        #expect(seconds <= (Instant.now() - start).seconds)
         #expect(last.contains("\"backend\":\"\(backend.address)\""))
     }
 

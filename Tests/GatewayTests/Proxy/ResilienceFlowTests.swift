@@ -150,7 +150,13 @@ import Testing
         let timeouts = UpstreamTimeouts(
             connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(200))
         let gateway = try gateway([dripping], timeouts: timeouts)
-        #expect(throws: Wire.Failure.self) { try gateway.connect().get() }
+        // A backend that has not begun by then makes it a 504.
+        try gateway.keepAsking {
+            let client = try gateway.connect()
+            guard let response = try? client.get() else { return true }
+            #expect(response.status == 504)
+            return false
+        }
     }
 
     @Test func requestsWithinTheirTotalTimeAreLeftAlone() throws {

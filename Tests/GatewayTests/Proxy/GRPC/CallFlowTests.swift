@@ -75,7 +75,9 @@ import Testing
         // It begins to be silent later, and is told so when its time is over.
         let other = try gateway.connect()
         try other.send(begin + "\r\n")
-        #expect(throws: (any Error).self) { try other.message() }
+        // Its answer is cut short, unless the backend has not begun it by then.
+        let answer = try? other.message()
+        #expect(answer == nil || answer?.status == 408)
         backend.go()
         try caller.send("0\r\n\r\n")
         #expect(try caller.bytes(through: "grpc-status: 0\r\n\r\n").starts(with: "1\r\nb".utf8))

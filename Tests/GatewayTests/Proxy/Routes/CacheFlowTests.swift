@@ -47,12 +47,15 @@ import Testing
 
     @Test func theSecondClientIsAnsweredFromMemory() throws {
         let bench = try Self.bench("Cache-Control: max-age=60\r\nX-A: 1\r\nAge: 7\r\n")
+        let start = Instant.now()
         let first = try bench.ask("/a")
         #expect(first["Cache-Status"] == "gwnode; fwd=uri-miss; stored" && first["Age"] == "7")
         let second = try bench.ask("/a")
         #expect(second.text == "page" && second["X-A"] == "1" && second.status == 200)
-        #expect(second["Age"] == "7" || second["Age"] == "8")
-        #expect(second["Cache-Status"]?.hasPrefix("gwnode; hit; ttl=5") == true)
+        let passed = Int((Instant.now() - start).seconds)
+        let age = Int(second["Age"] ?? "") ?? 0
+        #expect(age >= 7 && age <= 8 + passed)
+        #expect(second["Cache-Status"] == "gwnode; hit; ttl=\(60 - age)")
         #expect(second["Date"] != nil && second.all("Content-Length") == ["4"])
         let head = try bench.ask("/a", method: "HEAD")
         #expect(head["Content-Length"] == "4" && head.body.isEmpty)

@@ -122,6 +122,8 @@ import Testing
         let events: Mailbox<RateLimiter.Event>
         let limiter: RateLimiter
         private var agent: LimitAgent
+        /// It stands still from a question to its answer, or the agent would give up on a test that stalls.
+        private var now = Instant.now()
 
         init() throws {
             events = try Mailbox(capacity: 64)
@@ -136,8 +138,9 @@ import Testing
         func question() throws -> LimitQuestion {
             let deadline = Instant.now() + .seconds(20)
             while Instant.now() < deadline {
-                for case .ask(let ask) in events.drain() { agent.ask(ask, at: .now()) }
-                for case .send(.questions(let questions), _) in agent.turn(at: .now()) {
+                now = Instant.now()
+                for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
+                for case .send(.questions(let questions), _) in agent.turn(at: now) {
                     if let question = questions.first(where: { $0.waiting > 0 }) { return question }
                 }
                 usleep(500)
@@ -146,8 +149,8 @@ import Testing
         }
 
         func answer(_ answer: LimitAnswer, _ pool: WorkerPool) {
-            agent.received(.answers([answer]), from: NodeID(2), at: .now())
-            for case .decided(let request, let decision) in agent.turn(at: .now()) { pool.proceed(request, decision) }
+            agent.received(.answers([answer]), from: NodeID(2), at: now)
+            for case .decided(let request, let decision) in agent.turn(at: now) { pool.proceed(request, decision) }
         }
     }
 

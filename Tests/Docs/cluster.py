@@ -35,8 +35,7 @@ class Cluster:
         self.backends: list[subprocess.Popen[bytes]] = []
         for name in ("bin", *PLACES.values()):
             (folder / name).mkdir()
-        # A copy, because an upgrade runs what lies at the path of the running program.
-        shutil.copy(binary, folder / "bin/gwnode")
+        (folder / "bin/gwnode").symlink_to(binary)
         self.environment = {"PATH": f"{folder}/bin:{os.environ['PATH']}", "HOME": str(folder), "USER": "anna"}
         self.environment["EDITOR"] = "true"
         (folder / "gateway.json5").write_text(GATEWAY_FILE)

@@ -5,6 +5,7 @@ Each section of a page has a cluster of its own, in namespaces of its own, so th
 
 import concurrent.futures
 import contextlib
+import functools
 import json
 import os
 import re
@@ -84,9 +85,9 @@ def run_section(binary: Path, blocks: list[pages.Block]) -> None:
         host = address.partition(":")[0]
         subprocess.run(["ip", "address", "add", f"{host}/32", "dev", "lo"], check=True)
     with tempfile.TemporaryDirectory() as folder, ending_all(), cluster.running(binary, Path(folder)) as lab:
-        lab.run("(cat gateway.json5; echo '// changed') | gwnode config apply -")
+        carry_out(lab, "(cat gateway.json5; echo '// changed') | gwnode config apply -")
         if lost := LOST.get(blocks[0].heading):
-            lab.run("gwnode snapshot save gwnode.snapshot")
+            carry_out(lab, "gwnode snapshot save gwnode.snapshot")
             lab.stop(*lost)
             lab.erase(*lost)
         for command, why in [pair for block in blocks for pair in commands_of(block)]:
@@ -130,6 +131,11 @@ def serve(lab: cluster.Cluster, command: str, port: int) -> None:
         sys.exit(f"`{command}` exits with {process.returncode} on SIGTERM:\n{lab.logs()}")
 
 
+@functools.cache
+def ask_for_help(binary: Path, *words: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([binary, "help", *words], capture_output=True, text=True, check=False)
+
+
 def wrong_mentions(binary: Path, page: pages.Page) -> list[str]:
     """Commands within sentences: gwnode has to know them and their options."""
     problems = []
@@ -138,7 +144,7 @@ def wrong_mentions(binary: Path, page: pages.Page) -> list[str]:
         name = [word for word in words if re.fullmatch(r"[a-z][a-z-]*", word)]
         # As many words as make a command; the rest are operands.
         for count in (2, 1):
-            helped = subprocess.run([binary, "help", *name[:count]], capture_output=True, text=True, check=False)
+            helped = ask_for_help(binary, *name[:count])
             if helped.returncode == 0 and name:
                 break
         options = [word.partition("=")[0] for word in words if word.startswith("--")]
@@ -156,7 +162,9 @@ CONNECTION = re.compile(r"Connection options:\n(?:.+\n)+\n?")
 
 
 def help_of(binary: Path, command: str = "") -> str:
-    return subprocess.run([binary, "help", *command.split()], capture_output=True, text=True, check=True).stdout
+    helped = ask_for_help(binary, *command.split())
+    helped.check_returncode()
+    return helped.stdout
 
 
 def reference(binary: Path, overview: str) -> str:

@@ -9,7 +9,8 @@ import threading
 import urllib.request
 from pathlib import Path
 
-from programs import Program, free_ports, wait
+from harness import free_ports
+from programs import Program, wait
 
 
 class Gate:

@@ -8,7 +8,8 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from programs import Program, free_ports, wait
+from harness import free_ports
+from programs import SECONDS, Program, wait
 
 NODES = (1, 2, 3)
 
@@ -32,6 +33,7 @@ class Cluster:
                 "listen": {"http": f"{self.address(n)}:{http}", "https": f"{self.address(n)}:{tls}"},
                 "gatewayFile": "gateway.json5",
                 "workers": 1,
+                "timing": "cautious",
             }
             if is_secured:
                 files = {"authority": "ca.crt", "certificate": f"node-{n}.crt", "key": f"node-{n}.key"}
@@ -75,7 +77,7 @@ class Cluster:
             node.end()
 
     def ask(self, node: int, path: str) -> bytes:
-        with urllib.request.urlopen(f"http://127.0.0.1:{self.admin[node]}{path}", timeout=5) as answer:
+        with urllib.request.urlopen(f"http://127.0.0.1:{self.admin[node]}{path}", timeout=SECONDS) as answer:
             return bytes(answer.read())
 
     def status(self, node: int) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Three nodes get, share and renew certificates; exit 1 unless all goes as docs/acme.md says."""
 
 import base64
+import contextlib
 import shutil
 import sys
 import tempfile
@@ -9,7 +10,8 @@ from typing import Any
 
 from authority import Authority, Gate
 from cluster import NODES, Cluster
-from programs import Failed, free_ports, wait
+from harness import free_ports
+from programs import Failed, wait
 
 # Directory, nonce, account, order and authorization: what comes next tells the authority to look.
 REQUESTS_BEFORE_CHALLENGE = 5
@@ -36,7 +38,12 @@ def check_secrets(cluster: Cluster, folder: Path) -> None:
     backup = folder / "backup"
     cluster.run("snapshot", "save", str(backup), "--config", str(folder / "gw1.json5"))
     stored = [path for n in NODES for path in (folder / f"data{n}").rglob("*") if path.is_file()]
-    texts = {str(path): path.read_bytes() for path in [*stored, backup] if path.name != "encryption.key"}
+    texts = {str(backup): backup.read_bytes()}
+    for file in stored:
+        # Nodes write a file under another name first.
+        with contextlib.suppress(FileNotFoundError):
+            if file.name != "encryption.key":
+                texts[str(file)] = file.read_bytes()
     for path in ("/v1/status", "/v1/config", "/v1/events", "/metrics"):
         texts[path] = cluster.ask(1, path)
     text = cluster.key(1).read_bytes().strip()
@@ -47,7 +54,12 @@ def check_secrets(cluster: Cluster, folder: Path) -> None:
 
 
 def check_status(cluster: Cluster, name: str) -> None:
-    certificate = next(c for c in cluster.status(2)["certificates"] if c["name"] == name)
+    def find() -> dict[str, Any] | None:
+        known = cluster.status(2).get("certificates", [])
+        return next((one for one in known if one["name"] == name and one.get("expiresAt")), None)
+
+    # A node that has just started shows what it has kept, before it has the cluster's state.
+    certificate = wait("the certificate in the status", find)
     check("the status says end and renewal", holds=certificate["renewsAt"] < certificate["expiresAt"])
     metric = f'gwnode_acme_certificate_renewal_timestamp_seconds{{name="{name}"}}'
     check("so do the metrics", holds=metric.encode() in cluster.ask(2, "/metrics"))
@@ -57,7 +69,7 @@ def check_status(cluster: Cluster, name: str) -> None:
 
 
 def run(binary: str, folder: Path) -> None:
-    http, tls = free_ports(2, "0.0.0.0")
+    http, tls = free_ports(2)
     # A node that is asked need not lead.
     authority = Authority(folder, http, tls, Cluster.address(2), LIFETIME)
     gate = Gate(authority.port, REQUESTS_BEFORE_CHALLENGE)
@@ -95,8 +107,10 @@ def run(binary: str, folder: Path) -> None:
         cluster.apply(acme, has_http=False)
         cluster.shared("api.test", *NODES)
         check("without port 80 a name is proven by TLS", holds=True)
-        wait("the problem in the status", lambda: "gone.test" in str(cluster.status(3).get("problems")) or None)
-        problem = next(p for p in cluster.status(3)["problems"] if "gone.test" in p["subject"])
+        problem = wait(
+            "the problem in the status",
+            lambda: next((p for p in cluster.status(3).get("problems", []) if "gone.test" in p["subject"]), None),
+        )
         check(f"what fails is told: {problem['what']}; {problem['effect']}", holds="DNS" in problem["effect"])
     finally:
         cluster.end()
@@ -105,7 +119,7 @@ def run(binary: str, folder: Path) -> None:
 
 def run_without_encryption(binary: str, folder: Path) -> None:
     """Where nodes can not give each other the key, the operator copies it."""
-    http, tls = free_ports(2, "0.0.0.0")
+    http, tls = free_ports(2)
     authority = Authority(folder, http, tls, Cluster.address(1), LIFETIME)
     cluster = Cluster(binary, folder, http, tls, is_secured=False)
     directory = f"https://localhost:{authority.port}/dir"

@@ -1,6 +1,5 @@
 """Programs that the test starts, and what it waits for."""
 
-import socket
 import subprocess
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -23,14 +22,6 @@ def wait(what: str, look: Callable[[], Value | None], seconds: float = SECONDS) 
             return found
         time.sleep(0.05)
     raise Failed(f"waited in vain: {what}")
-
-
-def free_ports(count: int, host: str = "127.0.0.1") -> list[int]:
-    sockets = [socket.create_server((host, 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
 
 
 class Program:

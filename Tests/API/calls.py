@@ -178,10 +178,16 @@ class Caller:
             jsonschema.Draft202012Validator(schema).validate(json.loads(answer))
 
 
-def check(admins, authorization):
-    caller = Caller(admins, authorization)
-    for call in CALLS:
+def check(nodes):
+    caller = Caller(nodes.admins, nodes.authorization)
+    *others, transfer = CALLS
+    for call in others:
         caller.call(*call)
+    nodes.wait()
+    leader = nodes.get(nodes.admins[0], "/v1/leader")["leader"]
+    caller.call(*transfer)
+    # It is answered before anything has moved.
+    nodes.wait(former_leader=leader)
     forgotten = set(caller.operations) - {name for name, *_, status in CALLS if status < 300}
     assert not forgotten, f"no call shows how {sorted(forgotten)} succeeds"
     print(f"api: {caller.count} calls of {len(caller.operations)} operations are answered as described")

@@ -1,15 +1,15 @@
 """Three nodes of one cluster on free ports of this machine, for as long as a `with` lasts."""
+import contextlib
 import json
-import os
 import pathlib
 import secrets
 import shutil
-import signal
-import socket
 import subprocess
 import tempfile
 import time
 import urllib.request
+
+from harness import ending_descendants, free_ports
 
 GATEWAY = """// what the cluster serves
 {
@@ -32,17 +32,6 @@ GATEWAY = """// what the cluster serves
 """
 
 
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
-    finally:
-        for one in sockets:
-            one.close()
-
-
 class Cluster:
     def __init__(self, binary, timing="wan"):
         """Three nodes on a busy machine: unless that is what is tested, a dead one need not be noticed fast."""
@@ -62,8 +51,11 @@ class Cluster:
             {"id": i + 1, "name": f"gw{i + 1}", "raft": f"127.0.0.1:{ports[i]}", "admin": f"127.0.0.1:{ports[3 + i]}"}
             for i in range(3)
         ]
-        self.nodes = [self.start(peer, peers, ports[6 + i]) for i, peer in enumerate(peers)]
-        self.wait()
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(ending_descendants())
+            self.nodes = [self.start(peer, peers, ports[6 + i]) for i, peer in enumerate(peers)]
+            self.wait()
+            self.processes = stack.pop_all()
         return self
 
     def start(self, peer, peers, web):
@@ -81,14 +73,15 @@ class Cluster:
         log = open(self.directory / f"gw{index + 1}.log", "ab")
         return subprocess.Popen([self.binary, "run", "--config", str(file)], stderr=log)
 
-    def wait(self):
-        """Until all is as it should be, as every node sees it."""
+    def wait(self, former_leader=None):
+        """Until all is as it should be, as every node sees it, and another node than that one leads."""
         deadline = time.monotonic() + 60
         waiting = list(self.admins)
         while waiting:
             try:
                 healthy = self.get(waiting[0], "/v1/health")["condition"] == "healthy"
-                if healthy and self.get(waiting[0], "/v1/status")["revision"] > 0:
+                status = self.get(waiting[0], "/v1/status")
+                if healthy and status["revision"] > 0 and status.get("leader") not in (None, former_leader):
                     waiting.pop(0)
                     continue
             except OSError:
@@ -103,22 +96,11 @@ class Cluster:
 
     def get(self, admin, path):
         request = urllib.request.Request(admin + path, headers={"Authorization": self.authorization})
-        with urllib.request.urlopen(request, timeout=5) as answer:
+        with urllib.request.urlopen(request, timeout=60) as answer:
             return json.load(answer)
 
     def __exit__(self, kind, *_):
-        # A node that was upgraded runs in another process than the one that was started here.
-        for admin in self.admins:
-            try:
-                pid = self.get(admin, "/v1/node")["pid"]
-            except OSError:
-                continue
-            if pid not in [node.pid for node in self.nodes]:
-                os.kill(pid, signal.SIGTERM)
-        for node in self.nodes:
-            node.terminate()
-        for node in self.nodes:
-            node.wait(timeout=60)
+        self.processes.close()
         # What went wrong is in the logs.
         if kind is None:
             shutil.rmtree(self.directory)

@@ -27,8 +27,7 @@ def fuzz(admin, authorization, examples):
 if __name__ == "__main__":
     with cluster.Cluster(sys.argv[1]) as nodes:
         metrics.check(nodes)
-        calls.check(nodes.admins, nodes.authorization)
-        nodes.wait()
+        calls.check(nodes)
         if fuzz(nodes.admins[0], nodes.authorization, int(sys.argv[2])):
             raise SystemExit("schemathesis found a mismatch")
         nodes.wait()

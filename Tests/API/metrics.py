@@ -12,7 +12,7 @@ PRODUCTION = pathlib.Path(__file__).resolve().parent.parent.parent / "cluster-co
 
 def page(nodes, admin):
     request = urllib.request.Request(f"{admin}/metrics", headers={"Authorization": nodes.authorization})
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=60) as answer:
         return answer.read().decode()
 
 

@@ -3,28 +3,29 @@ import base64
 import json
 import os
 import pathlib
-import shutil
-import socket
 import subprocess
-import tempfile
 import time
 import urllib.error
 import urllib.request
+
+from harness import free_ports
 
 LIMIT_SECONDS = 30
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 
 
 class Browser:
+    def __init__(self, home):
+        """Processes of the browser write into `home` for a while after its end."""
+        self.home = home
+
     def __enter__(self):
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            port = probe.getsockname()[1]
-        self.home = tempfile.mkdtemp(prefix="gwnode-browser-")
+        (port,) = free_ports(1)
+        os.mkdir(self.home)
         # What the browser starts writes into a home of its own.
         self.driver = subprocess.Popen(
             ["chromedriver", f"--port={port}"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-            env=os.environ | {"HOME": self.home})
+            env=os.environ | {"HOME": str(self.home)})
         self.base = f"http://127.0.0.1:{port}"
         self.wait(lambda: self.call("GET", "/status")["ready"], "chromedriver does not start")
         options = {"args": [
@@ -42,7 +43,6 @@ class Browser:
         finally:
             self.driver.terminate()
             self.driver.wait(timeout=60)
-            shutil.rmtree(self.home, ignore_errors=True)
 
     def call(self, method, path, body=None):
         data = None if method != "POST" else json.dumps(body or {}).encode()

@@ -2,14 +2,14 @@
 import contextlib
 import pathlib
 import signal
+import subprocess
 import sys
 import time
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "API"))
-import cluster  # noqa: E402
-from browser import Browser  # noqa: E402
+import cluster
+from browser import Browser
 
 LEADERS = "return [...document.querySelectorAll('#nodes .leader h3')].map(e => e.textContent)"
 ROLES = "return Object.fromEntries([...document.querySelectorAll('#nodes li')].map(e => [e.querySelector('h3').textContent, e.className]))"
@@ -117,7 +117,18 @@ class Watching:
             return self.browser.run("return document.querySelector('#routes td')?.textContent") == "* /"
         self.browser.wait(is_shown, "a route that another node serves is not shown")
 
+    def another_node_leads(self) -> bool:
+        if not self.shows_all():
+            return False
+        if self.leader == self.here + 1:
+            admin = self.nodes.admins[self.here].removeprefix("http://")
+            command = [self.nodes.binary, "leader", "transfer", "--admin", admin, "--token-file", self.nodes.token_file]
+            subprocess.run(command, check=False)
+            return False
+        return True
+
     def shows_the_death_of_the_leader(self):
+        self.browser.wait(self.another_node_leads, "the node of the page keeps leading")
         self.browser.run("window.opened = true")
         name = f"gw{self.leader}"
         self.browser.run(STOPWATCH, name)
@@ -165,7 +176,7 @@ def pictures(browser, directory):
 
 
 if __name__ == "__main__":
-    with cluster.Cluster(sys.argv[1], timing="lan") as nodes, Browser() as browser:
+    with cluster.Cluster(sys.argv[1], timing="cautious") as nodes, Browser(nodes.directory / "browser") as browser:
         watching = Watching(browser, nodes)
         watching.opens_and_shows_three_nodes()
         watching.is_usable_without_sight_or_mouse()

@@ -7,7 +7,8 @@ import subprocess
 from collections.abc import Container, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from process import free_ports, serving
+from harness import free_ports
+from process import serving
 
 
 def host(index: int) -> str:

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import TypeVar
 
 from gateway import gateway
-from process import free_ports, serving
+from harness import ending_descendants, free_ports
+from process import serving
 
 FOLDER = Path(__file__).parent
 CLIENTS, BACKENDS = FOLDER / "clients", FOLDER / "backends"
@@ -82,7 +83,7 @@ def backends(work: Path) -> list[Backend]:
 
 
 def clients(work: Path, binary: str) -> list[Client]:
-    java = ["java", str(CLIENTS / "Visit.java")]
+    java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", str(work), "Visit"]
     return [
         Client("curl", "curl", [str(CLIENTS / "curl.sh")]),
         Client("http2", "h2load", [str(CLIENTS / "http2.sh")]),
@@ -134,11 +135,12 @@ def running(programs: list[Backend], work: Path) -> Iterator[dict[str, list[int]
         yield ports
 
 
-def fails(client: Client, url: str) -> str:
+def fails(client: Client, url: str, work: Path) -> str:
     """What a client complains of; empty when all went well."""
     try:
         command = [*client.command, url, *client.rest]
-        environment = os.environ | {"PYTHONPATH": f"{FOLDER}:{FOLDER.parent / 'Released'}"}
+        modules = f"{FOLDER}:{FOLDER.parent / 'Released'}:{FOLDER.parent / 'Shared'}"
+        environment = os.environ | {"PYTHONPATH": modules, "TMPDIR": str(work)}
         result = subprocess.run(command, capture_output=True, text=True, timeout=SECONDS, check=False, env=environment)
     except subprocess.TimeoutExpired:
         return f"not done after {SECONDS} s"
@@ -150,12 +152,14 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     binary, wanted = sys.argv[1], set(sys.argv[2:])
     passed, failed = 0, 0
-    with tempfile.TemporaryDirectory(prefix="gwnode-clients-") as folder:
+    with tempfile.TemporaryDirectory(prefix="gwnode-clients-") as folder, ending_descendants():
         work = Path(folder)
         servers = installed(backends(work), wanted)
         visitors = installed(clients(work, binary), wanted)
         if any(client.name == "go" for client in visitors):
             subprocess.run(["go", "build", "-o", work / "visit", CLIENTS / "visit.go"], check=True)
+        if any(client.name == "java" for client in visitors):
+            subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-d", work, CLIENTS / "Visit.java"], check=True)
         http2 = {server.name for server in servers if server.task in {"calls", "killed", "moves"}}
         with running(servers, work) as ports, gateway(binary, ports, work / "gateway", http2) as urls:
             for client in visitors:
@@ -163,7 +167,7 @@ def main() -> None:
                     if client.task != server.task:
                         continue
                     began = time.monotonic()
-                    complaint = fails(client, urls[server.name])
+                    complaint = fails(client, urls[server.name], work)
                     passed, failed = passed + (not complaint), failed + bool(complaint)
                     verdict = f"FAILED: {complaint}" if complaint else f"{time.monotonic() - began:.1f} s"
                     print(f"{client.name} -> {server.name}: {verdict}", flush=True)

@@ -12,14 +12,6 @@ from pathlib import Path
 SECONDS = 60
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
-
-
 @contextlib.contextmanager
 def serving(
     command: Sequence[str], port: int, folder: Path, environment: Mapping[str, str] | None = None

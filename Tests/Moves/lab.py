@@ -62,7 +62,7 @@ class Lab(Machines):
 
     def holders(self, addresses):
         """Of each address the machines that have it."""
-        shown = {n: on(n, "ip", "address", "show", "dev", "eth0").stdout for n in self.numbers}
+        shown = {n: sh("ip", "-netns", f"m{n}", "address", "show", "dev", "eth0").stdout for n in self.numbers}
         return {address: [n for n in self.numbers if f" {address}/" in shown[n]] for address in addresses}
 
 
@@ -91,13 +91,14 @@ class Cluster:
                     virtualAddress: {{ provider: "netlink", interface: "eth0" }}, workers: 2 }}""")
             self.start(n)
 
-    def wait_until(self, what, condition):
+    def wait_until(self, what, condition, pause=0.1):
+        """Most conditions start several programs for each look."""
         patience = Patience(LIMIT_SECONDS)
         while not (found := condition()):
             self.check()
             if patience.is_over():
                 raise Failed(f"not within {LIMIT_SECONDS} s: {what}")
-            time.sleep(0.01)
+            time.sleep(pause)
         return found
 
     def admin(self, n):
@@ -227,10 +228,6 @@ class Cluster:
             self.wait_until("all is well", lambda: self.complaint() is None)
         except Failed as failure:
             raise Failed(f"{failure}; {self.complaint() or 'now all is well'}") from None
-
-    def stop(self):
-        for n in self.lab.numbers:
-            self.signal(signal.SIGKILL, self.everything(n))
 
     def last_words(self, n, lines):
         with open(f"{self.directory}/m{n}.log", errors="replace") as file:

@@ -7,6 +7,7 @@ import argparse, collections, enum, os, random, shutil, signal, socket, sys, tem
 
 import lab
 import link
+from harness import ending_descendants
 from history import History
 from load import Load
 from machines import enter_lab, inside
@@ -226,11 +227,11 @@ class Run:
             holders = self.cluster.holders()
             return holders and all(holders[address] != n for address in addresses)
 
-        self.cluster.wait_until(f"another machine has {' '.join(addresses)}", is_there)
+        self.cluster.wait_until(f"another machine has {' '.join(addresses)}", is_there, pause=0.01)
         self.load.are_succeeded(addresses)
 
     def hear(self):
-        self.cluster.wait_until("every client is answered", self.load.has_heard)
+        self.cluster.wait_until("every client is answered", self.load.has_heard, pause=0.01)
 
     def check(self):
         if self.history.problems:
@@ -278,16 +279,16 @@ def main():
     print(f"seed {options.seed}", flush=True)
     directory = tempfile.mkdtemp(prefix="gwnode-moves-", dir="/var/tmp")
     began = time.monotonic()
-    run, failure = Run(options, directory), None
-    try:
-        run.all()
-    except lab.Failed as found:
-        failure = found
-        run.explain(failure)
-    finally:
-        run.load.stop()
-        run.cluster.stop()
-    print(run.summary())
+    with ending_descendants():
+        run, failure = Run(options, directory), None
+        try:
+            run.all()
+        except lab.Failed as found:
+            failure = found
+            run.explain(failure)
+        finally:
+            run.load.stop()
+        print(run.summary())
     if failure:
         only = "".join(f" --only '{event.value}'" for event in options.only or [])
         print(f"FAILED: {failure}; again: Tests/Moves/run {options.binary} --seed {options.seed} --count {options.count} "

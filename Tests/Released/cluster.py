@@ -1,27 +1,22 @@
 """Three nodes on loopback, each of which runs any version of the program."""
 
 import json
-import socket
 import subprocess
+import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "Shared"))
+from harness import free_ports
 
 
 class Failed(Exception):  # noqa: N818 - reads as what it says
     """Something is not as it was promised."""
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
-
-
 class Cluster:
-    def __init__(self, directory: str) -> None:
+    def __init__(self, directory: str, timing: str = "lan") -> None:
         self.directory = directory
         self.programs: dict[int, str] = {}
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -36,7 +31,8 @@ class Cluster:
                 file.write(
                     f'{{ cluster: "released", node: {{ id: {i + 1}, name: "gw{i + 1}" }}, dataDirectory: "data{i + 1}",'
                     f' listen: {{ web: "127.0.0.1:{ports[7 + i]}" }}, admin: "127.0.0.1:{ports[1 + i]}",'
-                    f' peers: [{peers}], virtualAddress: {{ provider: "loopback" }}, gatewayFile: "gateway.json5" }}'
+                    f' peers: [{peers}], virtualAddress: {{ provider: "loopback" }}, gatewayFile: "gateway.json5",'
+                    f' timing: "{timing}" }}'
                 )
         self.write_gateway_file("gateway.json5", routes=0)
 
@@ -115,6 +111,7 @@ class Cluster:
 
     def checksum(self, node: int) -> str:
         path = f"{self.directory}/state{node}.snapshot"
+        Path(path).unlink(missing_ok=True)
         self.run(self.programs[node], "snapshot", "save", path, node=node)
         try:
             with Path(path).open("rb") as file:

@@ -51,7 +51,7 @@ def roll(cluster: Cluster, to: str, numbers: range) -> None:
 def main(new: str, released: str) -> None:
     with tempfile.TemporaryDirectory(prefix="gwnode-released-") as directory:
         old = unpacked(released, directory)
-        cluster = Cluster(directory)
+        cluster = Cluster(directory, timing="cautious")
         try:
             for node in (1, 2, 3):
                 cluster.start(node, old)

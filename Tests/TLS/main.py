@@ -1,6 +1,8 @@
 """One node with a certificate of an authority made for it, scanned by sslyze; exit 1 unless it complies."""
 import json, os, socket, subprocess, sys, tempfile, time
 
+from harness import free_ports
+
 AUTHORITY = ["-subj", "/CN=Test authority", "-addext", "keyUsage=critical,keyCertSign"]
 LEAF = """subjectAltName=DNS:localhost
 basicConstraints=CA:FALSE
@@ -26,14 +28,6 @@ def make_certificate(directory):
     os.chmod(f"{directory}/leaf.key", 0o600)
 
 
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
-
-
 def start(binary, directory):
     port, raft, admin = free_ports(3)
     tls = {"certificates": [{"certificate": f"{directory}/leaf.crt", "key": f"{directory}/leaf.key"}],
@@ -55,6 +49,7 @@ def start(binary, directory):
         except OSError:
             time.sleep(0.05)
     process.kill()
+    process.wait()
     sys.exit("the node does not serve:\n" + open(f"{directory}/log").read())
 
 

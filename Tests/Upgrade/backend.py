@@ -8,6 +8,8 @@ DOWNLOAD_PIECE = bytes(range(256)) * 4
 class Backend:
     """Answers requests, echoes what comes after an upgrade, and sends and takes long bodies slowly."""
 
+    is_in_a_hurry = False
+
     async def start(self, host, port):
         self.server = await asyncio.start_server(self.serve, host, port)
 
@@ -29,7 +31,7 @@ class Backend:
                     for _ in range(pieces):
                         writer.write(DOWNLOAD_PIECE)
                         await writer.drain()
-                        await asyncio.sleep(0.02)
+                        await asyncio.sleep(0 if self.is_in_a_hurry else 0.02)
                     continue
                 body = await reader.readexactly(int(fields.get("content-length", 0)))
                 text = f"{method} {path} {len(body)}".encode()

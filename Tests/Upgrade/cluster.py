@@ -6,20 +6,11 @@ import os
 import random
 import shutil
 import signal
-import socket
 import time
 
+from backend import Backend
 from checks import Failed
-
-
-def free_ports(count):
-    sockets = [socket.socket() for _ in range(count)]
-    for s in sockets:
-        s.bind(("127.0.0.1", 0))
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
-    return ports
+from harness import free_ports
 
 
 class Cluster:
@@ -33,7 +24,7 @@ class Cluster:
         self.vips = self.virtual_addresses()
         self.vip = self.vips[0]
         self.port = ports[0]
-        self.backend_port = ports[1]
+        self.backend, self.backend_port = Backend(), ports[1]
         self.nodes = [
             dict(id=i + 1, web=ports[2 + 2 * i], raft=ports[3 + 2 * i], process=None)
             for i in range(3)
@@ -99,6 +90,7 @@ class Cluster:
         os.rename(new, f"{self.place(node)}/gwnode")
 
     async def start(self):
+        await self.backend.start(self.host, self.backend_port)
         for node in self.nodes:
             await self.start_node(node)
         await self.wait(self.is_serving, "the cluster serves")
@@ -121,7 +113,7 @@ class Cluster:
         try:
             reader, writer = await asyncio.open_unix_connection(f"{self.directory}/gw{node['id']}.sock")
             writer.write(f"GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n".encode())
-            data = await asyncio.wait_for(reader.read(), 5)
+            data = await asyncio.wait_for(reader.read(), 20)
             writer.close()
             head, _, body = data.partition(b"\r\n\r\n")
             return json.loads(body) if b" 200 " in head.split(b"\r\n")[0] + b" " else None
@@ -139,9 +131,21 @@ class Cluster:
         return None
 
     async def is_serving(self):
-        status = await self.status()
-        whole = status and all(n["alive"] for n in status["nodes"])
-        return whole and any(a.get("holder") for a in status["virtualAddresses"])
+        """As each node says: the others take a while to miss one."""
+        for node in self.nodes:
+            status = await self.get(node, "/v1/status")
+            whole = status and status["quorum"] and all(n["alive"] for n in status["nodes"])
+            if not whole or not any(a.get("holder") for a in status["virtualAddresses"]):
+                return False
+        return True
+
+    async def leader_holds_the_one_address(self):
+        for node in self.nodes:
+            status = await self.get(node, "/v1/status")
+            holders = status and {a["address"]: a.get("holder") for a in status["virtualAddresses"]}
+            if not status or not status.get("leader") or holders != {self.vip: status["leader"]}:
+                return False
+        return True
 
     async def leader(self):
         async def known():
@@ -184,18 +188,6 @@ class Cluster:
             return done() > before and await self.pid(node) not in (pid, None)
 
         await self.wait(is_replaced, "another process has taken over after SIGUSR2")
-
-    def end(self):
-        """Every process that was started here runs with a file of this directory."""
-        for name in os.listdir("/proc"):
-            if not name.isdigit():
-                continue
-            try:
-                with open(f"/proc/{name}/cmdline", "rb") as file:
-                    if f"{self.directory}/gw".encode() in file.read():
-                        os.kill(int(name), signal.SIGKILL)
-            except OSError:
-                pass
 
     def logs(self):
         for node in self.nodes:

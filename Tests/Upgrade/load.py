@@ -23,6 +23,7 @@ class Load:
 
     async def begin(self, cluster, kept=12, fresh=2, sockets=8, downloads=4, uploads=2):
         """Returns when each kind of load is under way."""
+        self.backend = cluster.backend
         for index in range(kept):
             self.spawn(self.keep_alive(index))
         for index in range(fresh):
@@ -44,8 +45,10 @@ class Load:
         self.tasks.append(asyncio.create_task(body))
 
     async def end(self):
-        self.stopping = True
+        """What is under way is finished, without its pauses."""
+        self.stopping = self.backend.is_in_a_hurry = True
         await asyncio.wait_for(asyncio.gather(*self.tasks), 60)
+        self.backend.is_in_a_hurry = False
 
     async def open(self):
         return await asyncio.wait_for(asyncio.open_connection(self.host, self.port), 10)
@@ -144,7 +147,7 @@ class Load:
                 for _ in range(100):
                     writer.write(bytes(1024))
                     await writer.drain()
-                    await asyncio.sleep(0.02)
+                    await asyncio.sleep(0 if self.stopping else 0.02)
                 head = await asyncio.wait_for(reader.readuntil(b"\r\n\r\n"), 20)
                 if b" 200 " not in head:
                     raise Failed(head[:60])

@@ -11,11 +11,11 @@ import os
 import sys
 import tempfile
 
-from backend import Backend
 from checks import Failed
 from cluster import Cluster
 from failures import failures
 from guards import guards
+from harness import ending_descendants
 from lab import Lab
 from upgrades import spread_upgrades, upgrades
 
@@ -24,7 +24,7 @@ async def main():
     parser = argparse.ArgumentParser()
     parser.add_argument("binary")
     parser.add_argument("--upgrades", type=int, default=3)
-    parser.add_argument("--timing", default="cautious")
+    parser.add_argument("--timing", default="wan", help="with a shorter lease a stall of the machine changes the leader")
     parser.add_argument("--engine", default="auto")
     parser.add_argument("--no-failures", action="store_true")
     parser.add_argument("--lab", action="store_true", help="with real addresses, in namespaces")
@@ -37,15 +37,13 @@ async def main():
         Lab.enter(__file__, sys.argv[1:])
     if options.lab:
         Lab.prepare()
-    with tempfile.TemporaryDirectory(prefix="gwnode-upgrade-", ignore_cleanup_errors=True) as directory:
+    with tempfile.TemporaryDirectory(prefix="gwnode-upgrade-") as directory, ending_descendants():
         kind = Lab if options.lab else Cluster
         return await run(kind(directory, os.path.abspath(options.binary), options.timing, options.engine), options)
 
 
 async def run(cluster, options):
-    backend = Backend()
     try:
-        await backend.start(cluster.host, cluster.backend_port)
         await cluster.start()
         await upgrades(cluster, options.upgrades)
         if options.lab:
@@ -57,8 +55,6 @@ async def run(cluster, options):
         print(f"FAILED: {error!r}")
         cluster.logs()
         return 1
-    finally:
-        cluster.end()
     return 0
 
 

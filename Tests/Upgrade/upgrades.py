@@ -69,4 +69,4 @@ async def spread_upgrades(cluster):
 
     await cluster.wait(nothing_has_moved, "each node holds the address that it held")
     await cluster.apply(cluster.write_gateway_file("gateway", f'["{cluster.vip}"]'))
-    await cluster.wait(cluster.is_serving, "one address is served by the leader")
+    await cluster.wait(cluster.leader_holds_the_one_address, "one address is served by the leader")

@@ -1,14 +1,12 @@
 """Puts and gets by one of Python's libraries: visit.py LIBRARY URL. The other programs of this folder do the same."""
 
+# Loading all libraries would take longer than the visit.
+# ruff: noqa: PLC0415
+
 import asyncio
 import hashlib
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator
-
-import aiohttp
-import httpx
-import requests
-import urllib3
 
 Body = bytes | Iterator[bytes] | None
 Ask = Callable[[str, str, Body], tuple[int, bytes]]
@@ -23,6 +21,8 @@ def pieces(content: bytes) -> Iterator[bytes]:
 
 
 def by_requests() -> Ask:
+    import requests
+
     session = requests.Session()
 
     def ask(method: str, url: str, body: Body) -> tuple[int, bytes]:
@@ -33,6 +33,8 @@ def by_requests() -> Ask:
 
 
 def by_httpx(*, http2: bool = False) -> Ask:
+    import httpx
+
     # Without TLS it speaks the one version that it is allowed to.
     client = httpx.Client(timeout=30, http1=not http2, http2=http2)
 
@@ -44,6 +46,8 @@ def by_httpx(*, http2: bool = False) -> Ask:
 
 
 def by_urllib3() -> Ask:
+    import urllib3
+
     pool = urllib3.PoolManager(retries=False, timeout=30)
 
     def ask(method: str, url: str, body: Body) -> tuple[int, bytes]:
@@ -60,6 +64,8 @@ async def slowly(body: Iterator[bytes]) -> AsyncIterator[bytes]:
 
 
 def by_aiohttp() -> Ask:
+    import aiohttp
+
     runner = asyncio.Runner()
 
     async def session() -> aiohttp.ClientSession:

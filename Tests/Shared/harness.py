@@ -1,0 +1,57 @@
+"""What the tests that start programs need of this machine: ports, and that no process is left."""
+
+import contextlib
+import ctypes
+import os
+import random
+import signal
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+
+PR_SET_CHILD_SUBREAPER = 36
+# Below those that the kernel hands out, so that nobody gets one by chance before its server listens.
+PORTS = range(20_000, 32_768)
+UNUSED_PORTS = iter(random.sample(PORTS, len(PORTS)))
+
+
+def free_ports(count: int) -> list[int]:
+    """No port is given twice."""
+    return [next(filter(is_free, UNUSED_PORTS)) for _ in range(count)]
+
+
+def is_free(port: int) -> bool:
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.bind(("", port))
+        return True
+    return False
+
+
+@contextlib.contextmanager
+def ending_descendants() -> Iterator[None]:
+    """At its end all that this process has started is killed and gone, and all that those have started.
+
+    A node that was upgraded and the helpers of a browser outlive their parents, and write into the test's folder.
+    """
+    if ctypes.CDLL(None, use_errno=True).prctl(PR_SET_CHILD_SUBREAPER, ctypes.c_ulong(1)) != 0:
+        raise OSError(ctypes.get_errno(), "orphans can not be adopted")
+    try:
+        yield
+    finally:
+        # The children of those that end are the next ones.
+        while pids := children():
+            for pid in pids:
+                # A thread of asyncio may wait for it too.
+                with contextlib.suppress(ProcessLookupError, ChildProcessError):
+                    os.kill(pid, signal.SIGKILL)
+                    os.waitpid(pid, 0)
+
+
+def children() -> list[int]:
+    found = []
+    for name in filter(str.isdigit, (path.name for path in Path("/proc").iterdir())):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            _, parent, *_ = Path("/proc", name, "stat").read_bytes().rpartition(b")")[2].split()
+            if int(parent) == os.getpid():
+                found.append(int(name))
+    return found

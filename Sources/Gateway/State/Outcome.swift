@@ -59,7 +59,7 @@ package enum Refusal: Error, Hashable, Sendable, CustomStringConvertible {
         case .tooMany(let what, let limit):
             "more than \(limit) \(what)"
         case .unknownToMembers(let need, let members):
-            "\(need.what) is not known to \(members.joined(separator: ", ")); upgrade the older nodes first"
+            "\(need.what) is not known to \(members.joined(separator: ", ")); start or upgrade these nodes first"
         }
     }
 }

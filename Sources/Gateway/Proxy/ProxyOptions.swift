@@ -114,6 +114,8 @@ package struct ProxyPauses: Sendable {
     package var rest: Nanoseconds
     /// In which another node has to show that it brings an answer, before this one asks the backend.
     package var owner: Nanoseconds
+    /// After which a node that has begun to bring an answer, and says nothing more, is taken for gone.
+    package var silence: Nanoseconds
     /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
     package var lull: Nanoseconds
     /// Time that a peer has to prove that it is a node, and to begin its request.
@@ -122,14 +124,15 @@ package struct ProxyPauses: Sendable {
     package init(
         linger: Nanoseconds = .seconds(2), ejection: Nanoseconds = .seconds(5),
         accept: Nanoseconds = .milliseconds(200), rest: Nanoseconds = .milliseconds(60),
-        owner: Nanoseconds = .milliseconds(20), lull: Nanoseconds = .milliseconds(100),
-        visitor: Nanoseconds = .seconds(1)
+        owner: Nanoseconds = .milliseconds(20), silence: Nanoseconds = .milliseconds(400),
+        lull: Nanoseconds = .milliseconds(100), visitor: Nanoseconds = .seconds(1)
     ) {
         self.linger = linger
         self.ejection = ejection
         self.accept = accept
         self.rest = rest
         self.owner = owner
+        self.silence = silence
         self.lull = lull
         self.visitor = visitor
     }

@@ -56,7 +56,8 @@ import Testing
         ) throws {
             self.configuration = configuration
             let options = ProxyOptions(
-                limits: TestGateway.limits, pauses: ProxyPauses(owner: patience, visitor: visitor),
+                limits: TestGateway.limits,
+                pauses: ProxyPauses(owner: patience, silence: .seconds(20), visitor: visitor),
                 desk: try TLSServer(secret))
             gateway = try TestGateway(configuration, options: options, secrets: nil, listener: "web")
             door = try Door(to: gateway.pool, isOpen: isOpen)

@@ -48,11 +48,8 @@ extension Worker where E: ~Copyable {
     private mutating func giveSign(to request: UnsafeMutablePointer<Request>) {
         let sign: StaticString = "HTTP/1.1 102 Processing\r\n\r\n"
         _ = send(UnsafeRawBufferPointer(start: sign.utf8Start, count: sign.utf8CodeUnitCount), to: request)
-        setTimer(.sign, request.pointee.client, Self.silence / 4)
+        setTimer(.sign, request.pointee.client, options.pauses.silence / 4)
     }
-
-    /// After which a node that waits takes this one for gone.
-    static var silence: Nanoseconds { .milliseconds(400) }
 
     /// The answer is still to come.
     mutating func signIsDue(_ client: UnsafeMutablePointer<ClientConnection>) {

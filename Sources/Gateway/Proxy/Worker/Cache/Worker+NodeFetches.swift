@@ -120,7 +120,7 @@ extension Worker where E: ~Copyable {
             case .incomplete, .invalid: return endNodeFetch(slot, .refused)
             case .complete(let head) where head.traits.isInterim:
                 upstream.pointee.parse = ParseProgress()
-                setTimer(.responseHead, upstream: slot, Self.silence)
+                setTimer(.responseHead, upstream: slot, options.pauses.silence)
                 rest = UnsafeMutableRawBufferPointer(rebasing: rest[head.byteCount...])
                 if rest.isEmpty { return engine.receive(slot, limit: Scratch.headCapacity) }
             case .complete(let head):
@@ -171,7 +171,7 @@ extension Worker where E: ~Copyable {
                 in: options.cache)
         else { return endNodeFetch(slot, .refused) }
         if progress.isComplete { return endNodeFetch(slot, .done(isClean: progress.consumed == bytes.count)) }
-        setTimer(.responseBody, upstream: slot, Self.silence)
+        setTimer(.responseBody, upstream: slot, options.pauses.silence)
         if progress.consumed == bytes.count { return engine.receive(slot, limit: Scratch.capacity) }
         engine.unread(slot, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...]))
         engine.receiveMore(slot)

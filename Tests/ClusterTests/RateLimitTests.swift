@@ -1,4 +1,3 @@
-import FoundationEssentials
 import Glibc
 import Posix
 import Synchronization
@@ -13,9 +12,6 @@ private final class LimitProbe: Sendable {
         var firstAdmitted = Instant.distantFuture
         var lastRefused = Instant.zero
     }
-
-    /// The former configuration answers the same path with 200, and without a limit.
-    static let admitted = 204
 
     private let counts = Mutex(Counts())
     private let isStopping = Atomic(false)
@@ -40,7 +36,7 @@ private final class LimitProbe: Sendable {
             let sent = Instant.now()
             let status = try client.request("GET", "/limited", fields: ["X-Tenant": "a"]).status
             counts.withLock { counts in
-                if status == Self.admitted {
+                if status == 200 {
                     counts.admitted += 1
                     counts.firstAdmitted = min(counts.firstAdmitted, .now())
                 } else if status == 429 {
@@ -71,20 +67,9 @@ extension ClusterTests {
                 "routes: [",
                 with: """
                     rateLimits: [{ name: "tenant", requests: 200, per: "1s", by: "header:X-Tenant" }],
-                    routes: [{ path: "/limited", respond: { status: \(LimitProbe.admitted) }, rateLimits: ["tenant"] },
+                    routes: [{ path: "/limited", respond: { status: 200 }, rateLimits: ["tenant"] },
                     """)
-            let path = "\(cluster.directory)/limited.json5"
-            try file.write(toFile: path, atomically: false, encoding: .utf8)
-            let (status, output) = try cluster.runUntilTaken(["config", "apply", path])
-            try #require(status == 0, "\(output)")
-            for node in cluster.nodes {
-                let isServed = eventually {
-                    var client = try? BlockingClient(node.proxy)
-                    let answer = try? client?.request("GET", "/limited", fields: ["X-Tenant": "b"])
-                    return answer?.status == LimitProbe.admitted ? true : nil
-                }
-                try #require(isServed == true)
-            }
+            try cluster.putInForce(file)
             return cluster
         }
 

@@ -100,9 +100,9 @@ test-Upgrade:
 
 test-Packaging:
 	Tests/Packaging/schemas $(PRODUCT)
-	package=$$(packaging/debian/build $(PRODUCT) $(PACKAGES)) && \
+	package=$$(packaging/debian/build $(PRODUCT) .build/test-packages --quick) && \
 		Tests/Packaging/run $$package && Tests/Packaging/quick-start $$package && \
-		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
+		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) .build/test-packages --quick)
 
 test-Clients test-ACME test-API test-Released test-Docs test-Browser test-TLS: test-%:
 	Tests/apart Tests/$*/run $(PRODUCT)

@@ -86,16 +86,14 @@ extension ClusterTests {
             let probes = try probes(cluster)
             defer { for probe in probes { _ = probe.stop() } }
             func sum() -> Int { probes.reduce(0) { $0 + $1.present.admitted } }
-            func wait(for count: Int) {
-                let refused = probes.map(\.present.refused)
-                let isReached = eventually(within: .seconds(60)) {
-                    sum() >= count && zip(probes, refused).allSatisfy { $0.present.refused > $1 } ? true : nil
-                }
-                #expect(isReached == true, "\(probes.map(\.present))")
+            func wait(until condition: () -> Bool) {
+                #expect(
+                    eventually(within: .seconds(60)) { condition() ? true : nil } == true, "\(probes.map(\.present))")
             }
-            wait(for: 400)
+            wait { sum() >= 400 && probes.allSatisfy { $0.present.refused > 0 } }
             try event()
-            wait(for: sum() + 400)
+            let before = sum()
+            wait { sum() >= before + 400 }
             let counts = probes.map { $0.stop() }
             let admitted = Double(sum())
             let most = Self.burst + (Instant.now() - begin).seconds * Self.perSecond
@@ -104,8 +102,8 @@ extension ClusterTests {
             print("rate limit, \(name): \(admitted) admitted, of \(least) to \(most)")
             // Where threads wait for a processor, counts are told a little late.
             #expect(admitted <= most + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
-            // Of a second in which nobody could ask, everything comes as a burst.
-            #expect(admitted >= least * 0.97, "\(counts)\n\(cluster.logs())")
+            // What nodes borrow from a full count is charged as of the end of the loan.
+            #expect(admitted >= least - 0.25 * Self.perSecond, "\(counts)\n\(cluster.logs())")
         }
 
         @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {

@@ -4,20 +4,9 @@ import Testing
 
 extension ClusterTests {
     @Suite struct CertificateTests {
-        /// Lets node `id` prove itself with the files of `folder`, or with none.
-        private func writeNodeFile(_ cluster: TestCluster, _ id: Int, folder: String?) throws {
-            let more = folder.map {
-                """
-                nodeCertificate: { authority: "secrets/ca.crt", certificate: "\($0)/node-\(id).crt",
-                  key: "\($0)/node-\(id).key" },
-                """
-            }
-            try cluster.writeNodeFile(id, peers: cluster.nodes.map(\.id), more: more ?? "")
-        }
-
         private func restart(_ cluster: TestCluster, _ id: Int, folder: String?) throws {
             cluster.kill(id)
-            try writeNodeFile(cluster, id, folder: folder)
+            try cluster.writeNodeFile(id, certifiedBy: folder)
             try cluster.start(id)
         }
 
@@ -44,7 +33,7 @@ extension ClusterTests {
             }
             for id in 1...3 { cluster.kill(id) }
             for id in 1...3 {
-                try writeNodeFile(cluster, id, folder: "secrets")
+                try cluster.writeNodeFile(id, certifiedBy: "secrets")
                 let (valid, said) = try cluster.run(["validate", "\(cluster.directory)/gw\(id).json5"])
                 #expect(valid == 0, "\(said)")
                 try cluster.start(id)
@@ -94,7 +83,7 @@ extension ClusterTests {
         @Test func validationNamesTheFileThatIsWrong() throws {
             let cluster = try TestCluster(nodes: 1)
             let node = cluster.directory + "/gw1.json5"
-            try writeNodeFile(cluster, 1, folder: "secrets")
+            try cluster.writeNodeFile(1, certifiedBy: "secrets")
             let (missing, line) = try cluster.run(["validate", node])
             #expect(missing == 1 && line.contains("secrets/ca.crt: No such file or directory"), "\(line)")
             cluster.kill(1)

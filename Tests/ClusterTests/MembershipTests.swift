@@ -122,8 +122,6 @@ extension ClusterTests {
 }
 
 extension TestCluster {
-    var running: [Node] { nodes.filter { $0.process != nil } }
-
     func memberIDs() -> [Int] { status()?.nodes.map(\.id) ?? [] }
 
     func add(_ id: Int, _ options: [String] = []) throws -> (status: Int32, output: String) {

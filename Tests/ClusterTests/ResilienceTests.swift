@@ -9,10 +9,10 @@ extension ClusterTests {
         private static let clients = 4
         private static let requestsPerClient = 100
 
-        @Test(arguments: [SickBackend.Illness.slow, .resetting, .garbage, .notAccepting])
-        func aSickBackendCostsNoRequestAndMeetsFew(illness: SickBackend.Illness) throws {
+        @Test(arguments: [ScriptedBackend.Illness.slow, .resetting, .garbage, .notAccepting])
+        func aSickBackendCostsNoRequestAndMeetsFew(illness: ScriptedBackend.Illness) throws {
             let cluster = try TestCluster(nodes: 1, backends: 2)
-            let sick = try SickBackend(illness)
+            let sick = try ScriptedBackend(illness)
             defer { sick.stop() }
             let list = (cluster.backends.map(\.address) + [sick.address]).map { "{ address: \"\($0)\" }" }
             try cluster.serve(
@@ -36,7 +36,7 @@ extension ClusterTests {
 
         @Test func aStormStaysWithinItsBudget() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
-            let backends = try (0..<3).map { _ in try SickBackend(.refusing) }
+            let backends = try (0..<3).map { _ in try ScriptedBackend(.refusing) }
             defer { for backend in backends { backend.stop() } }
             let list = backends.map { "{ address: \"\($0.address)\" }" }
             try cluster.serve(

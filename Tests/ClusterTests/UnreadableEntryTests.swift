@@ -13,7 +13,7 @@ extension ClusterTests {
             let other = leader % 3 + 1
             cluster.kill(other)
             #expect(try cluster.runUntilTaken(["keys", "put", "flags/first", "on"]).status == 0)
-            try appendUnreadableEntry(to: "\(cluster.directory)/data/gw\(other)", of: other)
+            try appendUnreadableEntry(to: other, of: cluster)
 
             try cluster.start(other)
             #expect(cluster.waitForEnd(of: other) == .exited(status: 1))
@@ -24,11 +24,9 @@ extension ClusterTests {
         }
 
         /// In the place of the next one, whose term it has, so that the leader takes it for its own.
-        private func appendUnreadableEntry(to directory: String, of node: Int) throws {
-            let owner = NodeStorage<FileSystem>.Owner(
-                cluster: "test", node: NodeID(UInt64(node)), newIncarnation: 1, created: "now")
+        private func appendUnreadableEntry(to node: Int, of cluster: TestCluster) throws {
             var recovered = NodeStorage<FileSystem>.Recovered()
-            var storage = try NodeStorage.open(directory, disk: FileSystem(), owner: owner, into: &recovered)
+            var storage = try cluster.storage(of: node, into: &recovered)
             let last = try #require(recovered.entries.last)
             let entry = Entry(
                 term: last.term, index: last.index.next,

@@ -74,11 +74,14 @@ final class TestCluster {
 
     // MARK: Processes
 
-    func start(_ id: Int) throws {
+    var running: [Node] { nodes.filter { $0.process != nil } }
+
+    /// - Parameter wrapper: a program that runs the node's, and its arguments.
+    func start(_ id: Int, through wrapper: [String] = []) throws {
         let log = open("\(directory)/gw\(id).log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         let descriptor = FileDescriptor(owning: log)
-        nodes[id - 1].process = try ChildProcess(
-            TestCluster.binary, ["run", "--config", "\(directory)/gw\(id).json5"], output: descriptor.raw)
+        let words = wrapper + [TestCluster.binary, "run", "--config", "\(directory)/gw\(id).json5"]
+        nodes[id - 1].process = try ChildProcess(words[0], Array(words.dropFirst()), output: descriptor.raw)
     }
 
     /// Kills a node as a crash would, and waits until the kernel has closed what it held.
@@ -321,6 +324,17 @@ final class TestCluster {
             }
             """
         try text.write(toFile: "\(directory)/gw\(id).json5", atomically: false, encoding: .utf8)
+    }
+
+    /// Lets node `id` prove itself with the files of `folder`, or with none.
+    func writeNodeFile(_ id: Int, certifiedBy folder: String?) throws {
+        let more = folder.map {
+            """
+            nodeCertificate: { authority: "secrets/ca.crt", certificate: "\($0)/node-\(id).crt",
+              key: "\($0)/node-\(id).key" },
+            """
+        }
+        try writeNodeFile(id, peers: nodes.map(\.id), more: more ?? "")
     }
 
     /// The gateway file of this cluster: one upstream a algorithm, as in the demo. `comment` makes two files differ.

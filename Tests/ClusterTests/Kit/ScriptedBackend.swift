@@ -3,8 +3,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// A backend with an illness, on a port and threads of its own. It counts the requests that come to it.
-final class SickBackend: Sendable {
+/// A backend that answers as a test wants it, or has an illness, on a port and threads of its own. It counts the requests that come to it.
+final class ScriptedBackend: Sendable {
     enum Illness: CaseIterable {
         /// Answers, but two seconds late.
         case slow
@@ -18,17 +18,27 @@ final class SickBackend: Sendable {
         case refusing
     }
 
+    /// Acts on a request; false when its connection is to end.
+    private typealias Script = @Sendable (_ request: String, _ connection: Int32) -> Bool
+
     let address: SocketAddress
-    private let illness: Illness
+    private let script: Script
     private let listener: Int32
     private let count = Atomic<Int>(0)
     /// Connections that fill the queue of a backend that accepts none.
     private let fillers: [Int32]
 
+    convenience init(_ illness: Illness) throws {
+        try self.init(accepts: illness != .notAccepting) { _, connection in Self.show(illness, connection) }
+    }
+
+    convenience init(answering answer: @escaping @Sendable (_ request: String) -> String) throws {
+        try self.init(accepts: true) { Self.send(answer($0), $1) }
+    }
+
     /// Serves until `stop`, or to the end of the process.
-    init(_ illness: Illness) throws {
-        self.illness = illness
-        let accepts = illness != .notAccepting
+    private init(accepts: Bool, _ script: @escaping Script) throws {
+        self.script = script
         let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: accepts ? 4096 : 0)
         let address = Socket.localAddress(of: socket.raw)!
         self.address = address
@@ -36,12 +46,12 @@ final class SickBackend: Sendable {
         fillers = try accepts ? [] : (0..<4).map { _ in try Socket.startConnecting(to: address).take() }
         guard accepts else { return }
         _ = fcntl(listener, F_SETFL, 0)
-        _ = try Thread(name: "sick") { [self] in
+        _ = try Thread(name: "backend") { [self] in
             pthread_detach(pthread_self())
             while true {
                 let connection = accept(listener, nil, nil)
                 guard connection >= 0 else { return }
-                _ = try? Thread(name: "sick") { [self] in
+                _ = try? Thread(name: "backend") { [self] in
                     pthread_detach(pthread_self())
                     serve(connection)
                     close(connection)
@@ -61,27 +71,26 @@ final class SickBackend: Sendable {
     private func serve(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)
         // The requests of these tests come whole and one at a time.
-        while recv(connection, &bytes, bytes.count, 0) > 0 {
+        while case let length = recv(connection, &bytes, bytes.count, 0), length > 0 {
             count.add(1, ordering: .relaxed)
-            switch illness {
-            case .slow:
-                _ = poll(nil, 0, 2_000)
-                if !send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate", connection) { return }
-            case .resetting:
-                var option = linger(l_onoff: 1, l_linger: 0)
-                setsockopt(connection, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
-                return
-            case .garbage:
-                _ = send("\u{16}\u{3}\u{1} this is not HTTP\r\n\r\n", connection)
-                return
-            case .refusing:
-                if !send("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick", connection) { return }
-            case .notAccepting: return
-            }
+            if !script(String(decoding: bytes[..<length], as: UTF8.self), connection) { return }
         }
     }
 
-    private func send(_ text: String, _ connection: Int32) -> Bool {
+    private static func show(_ illness: Illness, _ connection: Int32) -> Bool {
+        switch illness {
+        case .slow:
+            _ = poll(nil, 0, 2_000)
+            return send("HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nlate", connection)
+        case .resetting: Socket.resetWhenClosed(connection)
+        case .garbage: _ = send("\u{16}\u{3}\u{1} this is not HTTP\r\n\r\n", connection)
+        case .refusing: return send("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick", connection)
+        case .notAccepting: break
+        }
+        return false
+    }
+
+    private static func send(_ text: String, _ connection: Int32) -> Bool {
         var text = text
         return text.withUTF8 { Glibc.send(connection, $0.baseAddress!, $0.count, Int32(MSG_NOSIGNAL)) == $0.count }
     }

@@ -82,8 +82,8 @@ struct Request {
     var forwardVerdict = ForwardVerdict.unknown
     /// How many of the route's issuers need not be asked for the key of its token any more.
     var issuersPassed: UInt8 = 0
-    /// `credentialVerdict` is of one of them.
-    var hasAskedIssuer = false
+    /// The place of the one of them whose word `credentialVerdict` is.
+    var askedIssuer: UInt8?
     /// One of them could not tell.
     var hasIssuerFailed = false
     /// How many of the route's limits have admitted it.

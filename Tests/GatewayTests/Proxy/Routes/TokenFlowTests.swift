@@ -114,8 +114,8 @@ import Testing
     @Test func eachIssuerOfARouteIsAskedForAnUnknownKey() throws {
         let secret = Array("another secret that is long enough".utf8)
         let (old, new) = (TestIssuer(id: "old", secret: secret), TestIssuer(id: "new", secret: secret))
-        let publisher = Publisher(old.keys)
-        let (first, second) = (try Publisher(TestIssuer().keys).serve(), try publisher.serve())
+        let (other, publisher) = (Publisher(TestIssuer().keys), Publisher(old.keys))
+        let (first, second) = (try other.serve(), try publisher.serve())
         let backend = try TestBackend(named: "one")
         var configuration = TestGateway.configuration([backend.address])
         let behavior = RouteBehavior(auth: [.provider("first"), .provider("second")])
@@ -130,6 +130,8 @@ import Testing
         let client = try gateway.connect()
         #expect(try ask(client, old.token(Self.claims)).status == 200)
         publisher.keys.withLock { $0 = new.keys }
+        // Another key of the same name.
+        other.keys.withLock { $0 = TestIssuer(id: "new").keys }
         #expect(try ask(client, new.token(Self.claims)).status == 200)
         #expect(backend.requests.last?["X-Consumer-Name"] == "second/anna")
         #expect(try ask(client, TestIssuer(id: "none").token(Self.claims)).status == 401)

@@ -116,7 +116,12 @@ extension Worker where E: ~Copyable {
     ) -> Finding {
         guard let token = SignedToken(shown.text) else { return .impostor }
         let time = WallTime.now()
-        var ignorant: TokenIssuer?
+        if let asked = request.pointee.askedIssuer.take(), verdict != .unknown {
+            request.pointee.issuersPassed = asked + 1
+            if verdict == .unverifiable { request.pointee.hasIssuerFailed = true }
+            verdict = .unknown
+        }
+        var ignorant: Int?
         for (place, reference) in access.issuers.enumerated() {
             let issuer = reference.takeUnretainedValue()
             let epoch = issuer.epoch.pointee.load(ordering: .acquiring)
@@ -128,23 +133,15 @@ extension Worker where E: ~Copyable {
                 knownTokens.insert(
                     verified, epoch: epoch, until: now + .milliseconds(UInt64(max(0, min(left, 300)) * 1000)))
                 return use(verified, request, field: shown.field)
-            case .unknownKey:
-                guard ignorant == nil, place >= Int(request.pointee.issuersPassed) else { break }
-                if verdict == .unknown {
-                    ignorant = issuer
-                } else {
-                    request.pointee.issuersPassed = UInt8(place + 1)
-                    if verdict == .unverifiable { request.pointee.hasIssuerFailed = true }
-                    verdict = .unknown
-                }
+            case .unknownKey: if ignorant == nil, place >= Int(request.pointee.issuersPassed) { ignorant = place }
             case .invalid: break
             }
         }
-        // The token may have turned out invalid with the new keys.
-        if request.pointee.hasAskedIssuer { verdict = .unknown }
-        request.pointee.hasAskedIssuer = ignorant != nil
         guard let ignorant else { return request.pointee.hasIssuerFailed ? .unverifiable : .impostor }
-        if tokenKeys.want(ignorant, for: beginPause(request)) { return .waits }
+        if tokenKeys.want(access.issuers[ignorant].takeUnretainedValue(), for: beginPause(request)) {
+            request.pointee.askedIssuer = UInt8(ignorant)
+            return .waits
+        }
         request.pointee.wait = Request.Wait()
         return .unverifiable
     }

@@ -121,7 +121,7 @@ final class ConnectionImporter: Sendable {
     }
 
     private func answer(_ node: NodeID, _ move: UInt64, _ count: Int) {
-        host.send(.taken(move: move, count: count), to: node)
+        host.send(.taken(move: move, count: count), to: [node])
     }
 
     /// Goes on with what can go on by now.
@@ -145,8 +145,7 @@ final class ConnectionImporter: Sendable {
         Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
         tally.lost(late.count)
         for records in ConnectionRecords.notes(of: late) {
-            let note = MigrationNote.abandoned(records.encoded())
-            for node in host.view?.connected ?? [] { host.send(note, to: node) }
+            host.send(.abandoned(records.encoded()), to: host.view?.connected ?? [])
         }
     }
 

@@ -6,7 +6,7 @@ package protocol MigrationHost: Sendable {
     /// Nil until consensus has made its first turn.
     var view: MigrationView? { get }
 
-    func send(_ note: MigrationNote, to node: NodeID)
+    func send(_ note: MigrationNote, to nodes: [NodeID])
 
     /// The workers go on with these.
     func takeIn(_ connections: [ArrivingConnection])

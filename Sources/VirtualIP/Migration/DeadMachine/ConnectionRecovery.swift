@@ -46,8 +46,7 @@ final class ConnectionRecovery: Sendable {
     private func share(connectionsTo held: [IPAddress], with others: [NodeID]) {
         if held.isEmpty || others.isEmpty { return sharing.stop() }
         sharing.share(connectionsTo: Set(held)) { [host] records in
-            let note = MigrationNote.shared(ConnectionRecords(records).encoded())
-            for other in others { host.send(note, to: other) }
+            host.send(.shared(ConnectionRecords(records).encoded()), to: others)
         }
     }
 }

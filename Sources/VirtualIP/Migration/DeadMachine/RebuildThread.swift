@@ -91,7 +91,7 @@ struct RebuildThread: ~Copyable {
     private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
         if addresses.isEmpty { return }
         for records in ConnectionRecords.notes(of: ConnectionCensus.knownFlows(to: addresses)) {
-            host.send(.abandoned(records.encoded()), to: node)
+            host.send(.abandoned(records.encoded()), to: [node])
         }
         host.abandon(addresses)
     }

@@ -56,7 +56,7 @@ package final class ConnectionExporter: Sendable {
         awaited.withLock { $0 = Awaited(move: exported.move, nextHolder: nextHolder) }
         defer { awaited.withLock { $0 = nil } }
         for offer in MigrationOffer.all(move: exported.move, of: exported.addresses, exported.images, left: left) {
-            host.send(.offer(offer), to: nextHolder)
+            host.send(.offer(offer), to: [nextHolder])
         }
         let deadline = Instant.now() + Self.answerLimit + Self.timeOfOne * UInt64(exported.images.count)
         while Instant.now() < deadline {
@@ -81,7 +81,7 @@ package final class ConnectionExporter: Sendable {
     /// The connections go on here, whatever became of the offer.
     package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
         rebuilder?.stayed(at: Set(exported.addresses))
-        host.send(.withdrawn(move: exported.move), to: nextHolder)
+        host.send(.withdrawn(move: exported.move), to: [nextHolder])
     }
 
     /// The other node has them; they end here, without a word to the clients.

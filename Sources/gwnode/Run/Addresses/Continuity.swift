@@ -68,7 +68,11 @@ struct Continuity {
             }
         }
 
-        func send(_ note: MigrationNote, to node: NodeID) { raft.send(note: note.encoded(), to: node) }
+        func send(_ note: MigrationNote, to nodes: [NodeID]) {
+            let bytes = note.encoded()
+            for node in nodes { raft.send(note: bytes, to: node) }
+        }
+
         func takeIn(_ connections: [ArrivingConnection]) { workers.takeIn(connections) }
         func abandon(_ addresses: Set<IPAddress>) { workers.abandon(addresses) }
     }

@@ -3,6 +3,7 @@
 package struct RandomSource: RandomNumberGenerator, Hashable, Sendable {
     @usableFromInline var state: UInt64
 
+    @inlinable
     package init(seed: UInt64) { state = seed }
 
     @inlinable @inline(__always)

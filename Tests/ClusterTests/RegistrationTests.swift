@@ -41,8 +41,11 @@ extension ClusterTests {
 
             // One of the same time that is not renewed: when it goes, what the new leader granted anew is over.
             let silent = SocketAddress("127.0.0.1:1")!
-            try #require(eventually { register(cluster, silent, as: "silent") } != nil, "\(cluster.logs())")
-            for node in 1...3 { #expect(eventuallyRenewed { isListed(cluster, by: node, silent) == true } == true) }
+            let isKnown = eventuallyRenewed {
+                register(cluster, silent, as: "silent") != nil
+                    && (1...3).allSatisfy { isListed(cluster, by: $0, silent) == true }
+            }
+            try #require(isKnown == true, "\(cluster.logs())")
             cluster.kill(try cluster.leader())
             let survivor = try cluster.leader()
             var renewals: [String] = []

@@ -78,7 +78,12 @@ extension ClusterTests {
             withExtendedLifetime(crowd) {}
         }
 
-        @Test(.enabled(if: geteuid() == 0, "only root can start a process of another user"))
+        private static var mayMakeNetworks: Bool {
+            let words = ["--net", "ip", "link", "add", "near", "type", "veth", "peer", "name", "far"]
+            return geteuid() == 0 && (try? ChildProcess("/usr/bin/unshare", words).wait()) == .exited(status: 0)
+        }
+
+        @Test(.enabled(if: mayMakeNetworks, "needs root and a network namespace"))
         func aUserWhoTakesTheNamesOfGatewayAndGuardStopsNeither() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             cluster.kill(1)

@@ -194,66 +194,6 @@ final class GatewayNode: Sendable {
         }
     }
 
-    /// The body of the control thread.
-    private static func runControl(
-        _ configuration: NodeConfiguration, _ seed: SeedConfiguration?, _ events: Mailbox<ControlLoop.Event>,
-        _ view: SharedClusterView, _ serving: Serving, _ workers: WorkerPool, _ prober: HealthProber,
-        _ names: NameService, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover, _ renewals: SharedRenewals,
-        _ services: NodeServices,
-        _ custody: Custody?, _ troubles: AddressTroubles, _ limits: LimitKeeper,
-        _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
-        tellWatchers: () -> Void,
-        setPeers: @escaping ([SocketAddress]) -> Void
-    ) {
-        let keeper = NameKeeper(names, serving)
-        let issuerKeys = IssuerKeyKeeper(workers.tokenKeys)
-        let proposals = OwnProposals(
-            node: configuration, view: view, serving: serving, seed: seed, renewals: renewals, names: keeper,
-            issuerKeys: issuerKeys,
-            propose: { command, timeout, done in
-                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-            }, takeSample: services.liveBoard.takeSample, publishInfo: { raft.publish(info: $0) },
-            send: { raft.send(note: $0, to: $1) },
-            membersBelow: { services.sources(of: view.current, isStale: true).members(below: $0) })
-        let addresses = VirtualAddressPlan(node: configuration, view: view, supplement: serving.supplement) {
-            addresses, ports in
-            custody?.addresses = Set(addresses)
-            raft.perform { $0.serve(addresses: addresses, ports: ports) }
-        }
-        let encryption = EncryptionKeyKeeper(configuration, serving.supplement, encryptionKeys) {
-            raft.send(note: $0, to: $1)
-        }
-        let certificates = CertificateKeeper(
-            view: view, supplement: serving.supplement, keys: encryption,
-            lookUp: NameSources(servers: configuration.nameServers).lookUp,
-            propose: { command, timeout, done in
-                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-            }, wake: { events.post(.perform {}) })
-        let control = ServingControl(
-            node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
-            issuerKeys: issuerKeys, encryption: encryption,
-            neighbours: CacheNeighbours(of: configuration.node.id, secret: serving.supplement.current.cacheSecret) {
-                var addresses = [configuration.node.id: raft.listenAddress]
-                for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
-                return addresses
-            }, configureVirtualIP: { addresses.configure($0, ports: $1) },
-            adopted: { configuration in
-                proposals.replaceBackends(of: configuration)
-                certificates.adopt(configuration)
-            })
-        let scaling = ScalingKeeper(node: configuration, services: services) { command, timeout, done in
-            raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-        }
-        let members = MembershipKeeper(node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
-        let fitness = FitnessKeeper(
-            node: configuration, view: view, serving: serving, mover: mover, troubles: troubles
-        ) { nodes in raft.perform { $0.avoid(nodes) } }
-        control.begin(inMidService: isUpgrade)
-        ControlLoop.run(
-            events, control, proposals, members, scaling, addresses, fitness, limits, certificates, services,
-            tellWatchers: tellWatchers)
-    }
-
     /// Why the node can not go on: consensus ended by itself, or the others removed this node; nil while it can.
     var failureReason: RaftNodeError? {
         if let reason = failure.withLock({ $0 }) { return reason }
@@ -290,56 +230,5 @@ final class GatewayNode: Sendable {
 
     private static func adminNames(_ configuration: NodeConfiguration) -> Set<String> {
         Set(["localhost", configuration.node.name] + configuration.peers.compactMap(\.admin.host))
-    }
-}
-
-extension ProxyOptions {
-    fileprivate init(
-        _ configuration: NodeConfiguration, _ continuity: Continuity, _ limiter: RateLimiter
-    ) throws(StartFailure) {
-        let workers = configuration.workers ?? processorCount()
-        let limits = configuration.limits.fitting(openFileLimit(), workers: workers)
-        if limits != configuration.limits {
-            Log.warning(
-                "limits: the limit of \(openFileLimit()) open files allows \(limits.connections) client connections and "
-                    + "\(limits.backendConnections) backend connections; to allow more, raise it (LimitNOFILE= in the systemd unit, "
-                    + "`ulimit -Hn`)")
-        }
-        self.init(
-            workers: workers, limits: ProxyLimits(limits, workers: workers),
-            engine: try StartFailure.wrap { () throws(SystemError) in try configuration.engine.resolved() },
-            accessLog: configuration.accessLog, custody: continuity.custody, sharing: continuity.sharing,
-            limiter: limiter, cache: AnswerStore(limit: configuration.limits.cacheBytes))
-    }
-}
-
-extension RaftNodeOptions {
-    fileprivate init(_ configuration: NodeConfiguration) throws(StartFailure) {
-        guard let own = configuration.ownPeer else { throw StartFailure("peers does not list this node") }
-        guard let listen = own.raft.numericAddress ?? SocketAddress("0.0.0.0:\(own.raft.port)") else {
-            throw StartFailure("\(own.raft) is not an IP address that this node can listen on")
-        }
-        self.init(
-            cluster: configuration.cluster, id: configuration.node.id, listen: listen,
-            dataDirectory: configuration.dataDirectory,
-            founding: Membership(voters: configuration.join ? [] : configuration.peers.map(\.id)),
-            peers: configuration.peers.filter { $0.id != own.id }.map {
-                PeerAddress(id: $0.id, address: $0.raft.description)
-            })
-        certificate = configuration.certificate
-        timing = Timing(configuration.timing)
-        lookUp = NameSources(servers: configuration.nameServers).lookUp
-    }
-}
-
-extension Timing {
-    init(_ profile: TimingProfile) {
-        switch profile {
-        case .fast: self = .fast
-        case .lan: self = .lan
-        case .calm: self = .calm
-        case .cautious: self = .cautious
-        case .wan: self = .wan
-        }
     }
 }

@@ -1,0 +1,69 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+import TLS
+import VirtualIP
+
+extension GatewayNode {
+    /// The body of the control thread.
+    static func runControl(
+        _ configuration: NodeConfiguration, _ seed: SeedConfiguration?, _ events: Mailbox<ControlLoop.Event>,
+        _ view: SharedClusterView, _ serving: Serving, _ workers: WorkerPool, _ prober: HealthProber,
+        _ names: NameService, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover, _ renewals: SharedRenewals,
+        _ services: NodeServices,
+        _ custody: Custody?, _ troubles: AddressTroubles, _ limits: LimitKeeper,
+        _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
+        tellWatchers: () -> Void,
+        setPeers: @escaping ([SocketAddress]) -> Void
+    ) {
+        let keeper = NameKeeper(names, serving)
+        let issuerKeys = IssuerKeyKeeper(workers.tokenKeys)
+        let proposals = OwnProposals(
+            node: configuration, view: view, serving: serving, seed: seed, renewals: renewals, names: keeper,
+            issuerKeys: issuerKeys,
+            propose: { command, timeout, done in
+                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
+            }, takeSample: services.liveBoard.takeSample, publishInfo: { raft.publish(info: $0) },
+            send: { raft.send(note: $0, to: $1) },
+            membersBelow: { services.sources(of: view.current, isStale: true).members(below: $0) })
+        let addresses = VirtualAddressPlan(node: configuration, view: view, supplement: serving.supplement) {
+            addresses, ports in
+            custody?.addresses = Set(addresses)
+            raft.perform { $0.serve(addresses: addresses, ports: ports) }
+        }
+        let encryption = EncryptionKeyKeeper(configuration, serving.supplement, encryptionKeys) {
+            raft.send(note: $0, to: $1)
+        }
+        let certificates = CertificateKeeper(
+            view: view, supplement: serving.supplement, keys: encryption,
+            lookUp: NameSources(servers: configuration.nameServers).lookUp,
+            propose: { command, timeout, done in
+                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
+            }, wake: { events.post(.perform {}) })
+        let control = ServingControl(
+            node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
+            issuerKeys: issuerKeys, encryption: encryption,
+            neighbours: CacheNeighbours(of: configuration.node.id, secret: serving.supplement.current.cacheSecret) {
+                var addresses = [configuration.node.id: raft.listenAddress]
+                for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
+                return addresses
+            }, configureVirtualIP: { addresses.configure($0, ports: $1) },
+            adopted: { configuration in
+                proposals.replaceBackends(of: configuration)
+                certificates.adopt(configuration)
+            })
+        let scaling = ScalingKeeper(node: configuration, services: services) { command, timeout, done in
+            raft.propose(command.encoded(), timeout: timeout) { _ in done() }
+        }
+        let members = MembershipKeeper(node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
+        let fitness = FitnessKeeper(
+            node: configuration, view: view, serving: serving, mover: mover, troubles: troubles
+        ) { nodes in raft.perform { $0.avoid(nodes) } }
+        control.begin(inMidService: isUpgrade)
+        ControlLoop.run(
+            events, control, proposals, members, scaling, addresses, fitness, limits, certificates, services,
+            tellWatchers: tellWatchers)
+    }
+}

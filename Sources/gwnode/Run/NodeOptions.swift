@@ -1,0 +1,58 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+import TLS
+import VirtualIP
+
+extension ProxyOptions {
+    init(
+        _ configuration: NodeConfiguration, _ continuity: Continuity, _ limiter: RateLimiter
+    ) throws(StartFailure) {
+        let workers = configuration.workers ?? processorCount()
+        let limits = configuration.limits.fitting(openFileLimit(), workers: workers)
+        if limits != configuration.limits {
+            Log.warning(
+                "limits: the limit of \(openFileLimit()) open files allows \(limits.connections) client connections and "
+                    + "\(limits.backendConnections) backend connections; to allow more, raise it (LimitNOFILE= in the systemd unit, "
+                    + "`ulimit -Hn`)")
+        }
+        self.init(
+            workers: workers, limits: ProxyLimits(limits, workers: workers),
+            engine: try StartFailure.wrap { () throws(SystemError) in try configuration.engine.resolved() },
+            accessLog: configuration.accessLog, custody: continuity.custody, sharing: continuity.sharing,
+            limiter: limiter, cache: AnswerStore(limit: configuration.limits.cacheBytes))
+    }
+}
+
+extension RaftNodeOptions {
+    init(_ configuration: NodeConfiguration) throws(StartFailure) {
+        guard let own = configuration.ownPeer else { throw StartFailure("peers does not list this node") }
+        guard let listen = own.raft.numericAddress ?? SocketAddress("0.0.0.0:\(own.raft.port)") else {
+            throw StartFailure("\(own.raft) is not an IP address that this node can listen on")
+        }
+        self.init(
+            cluster: configuration.cluster, id: configuration.node.id, listen: listen,
+            dataDirectory: configuration.dataDirectory,
+            founding: Membership(voters: configuration.join ? [] : configuration.peers.map(\.id)),
+            peers: configuration.peers.filter { $0.id != own.id }.map {
+                PeerAddress(id: $0.id, address: $0.raft.description)
+            })
+        certificate = configuration.certificate
+        timing = Timing(configuration.timing)
+        lookUp = NameSources(servers: configuration.nameServers).lookUp
+    }
+}
+
+extension Timing {
+    init(_ profile: TimingProfile) {
+        switch profile {
+        case .fast: self = .fast
+        case .lan: self = .lan
+        case .calm: self = .calm
+        case .cautious: self = .cautious
+        case .wan: self = .wan
+        }
+    }
+}

@@ -148,21 +148,3 @@ package enum NodeRole: String, Codable, Hashable, Sendable, CaseIterable {
     /// Nothing was heard of it for `StatusSources.silenceLimit`.
     case unreachable
 }
-
-/// Writes nil as `null`, where the synthesised coding would leave the key out.
-@propertyWrapper
-package struct NullIfAbsent<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
-    package var wrappedValue: Value?
-
-    package init(wrappedValue: Value?) { self.wrappedValue = wrappedValue }
-
-    package init(from decoder: any Decoder) throws {
-        let container = try decoder.singleValueContainer()
-        wrappedValue = container.decodeNil() ? nil : try container.decode(Value.self)
-    }
-
-    package func encode(to encoder: any Encoder) throws {
-        var container = encoder.singleValueContainer()
-        if let wrappedValue { try container.encode(wrappedValue) } else { try container.encodeNil() }
-    }
-}

@@ -52,21 +52,6 @@ extension Schema where Value == HostPort {
     }
 }
 
-extension HostPort {
-    /// Parses `name:port`, `IPv4:port` or `[IPv6]:port` with a port other than 0.
-    package init?(parsing text: String) {
-        if let address = SocketAddress(text) {
-            guard address.port > 0 else { return nil }
-            self.init(address)
-            return
-        }
-        guard let colon = text.lastIndex(of: ":"), isHostName(text[..<colon]) else { return nil }
-        let digits = text[text.index(after: colon)...]
-        guard digits.utf8.allSatisfy({ 0x30...0x39 ~= $0 }), let port = UInt16(digits), port > 0 else { return nil }
-        self.init(host: text[..<colon].lowercased(), port: port)
-    }
-}
-
 extension Schema where Value == HostPattern {
     static var hostPattern: Schema {
         let noun = "a host name such as \"example.org\" or \"*.example.org\", without a port, or \"*\""

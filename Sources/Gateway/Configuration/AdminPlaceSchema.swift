@@ -1,0 +1,73 @@
+import Posix
+
+extension Schema where Value == AdminPlace {
+    /// Of a peer, which may have a name.
+    static var adminEndpoint: Schema {
+        endpoint(
+            "a host and port such as \"gw1.example.org:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\""
+        ) {
+            _ in true
+        }
+    }
+
+    /// Of this node.
+    static var ownAdminEndpoint: Schema {
+        endpoint("an address and port such as \"127.0.0.1:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\"")
+        {
+            endpoint in
+            switch endpoint {
+            case .tcp(let address): address.numericAddress != nil
+            case .unix: true
+            }
+        }
+    }
+
+    private static func endpoint(
+        _ noun: String, where isRight: @escaping @Sendable (AdminPlace) -> Bool
+    ) -> Schema {
+        text(noun) { text throws(TextFault) in
+            if let endpoint = AdminPlace(parsing: text), isRight(endpoint) { return endpoint }
+            if text.utf8.count > AdminPlace.unixPrefix.utf8.count + UnixSocket.longestPath,
+                text.hasPrefix(AdminPlace.unixPrefix)
+            {
+                throw TextFault(
+                    wrong: "the path of the socket has \(text.utf8.count - AdminPlace.unixPrefix.utf8.count) bytes",
+                    right: "use one of at most \(UnixSocket.longestPath)")
+            }
+            throw TextFault(wrong: "\(quoted(text)) is not a valid admin API address", right: "use \(noun)")
+        }
+    }
+
+    /// Sockets of the same path are on different machines.
+    var distinctAddress: Schema {
+        Schema(shape, write: write) { node, reader in
+            let value = self.read(node, &reader)
+            if case .tcp(let address)? = value { reader.define("\(address)", at: node.offset) }
+            return value
+        }
+    }
+}
+
+extension Schema where Value == AdminSocketRights {
+    /// The `adminSocket` object of a node file.
+    static let adminSocket = object(
+        .optional(
+            "mode", .fileMode, default: Value.standard.mode,
+            "Permissions of the socket file. Everyone with write permission can use the whole API."),
+        .optional("owner", .name, "Owner of the socket file. Default: the user that gwnode runs as."),
+        .optional("group", .name, "Group of the socket file, such as \"adm\" with mode \"660\"."),
+        make: AdminSocketRights.init)
+}
+
+extension Schema where Value == UInt32 {
+    /// Three octal digits.
+    fileprivate static var fileMode: Schema {
+        let noun = "three octal digits such as \"660\""
+        return text(noun, write: { quoted(String($0, radix: 8)) }) { text throws(TextFault) in
+            guard text.utf8.count == 3, let mode = UInt32(text, radix: 8) else {
+                throw TextFault(wrong: "\(quoted(text)) is not a mode", right: "use \(noun)")
+            }
+            return mode
+        }
+    }
+}

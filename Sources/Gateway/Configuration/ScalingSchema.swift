@@ -1,0 +1,60 @@
+import Posix
+
+extension Schema where Value == ScalingPolicy {
+    /// The `scaling` object of an upstream.
+    static let scaling: Schema = parts.rule(
+        { $0 != nil }, wrong: "it has no target, or two", right: "use one of requestsPerBackend and latency"
+    )
+    .map { $0! }
+    .rule(at: "maximum", { $0.minimum <= $0.maximum }, wrong: "fewer than minimum", right: "use at least minimum")
+
+    private static let parts = Schema<ScalingPolicy?>.object(
+        requestsPerBackend, latency, minimum, maximum, rise, fall, pause, make: policy)
+
+    private static func policy(
+        requests: Int?, latency: Nanoseconds?, minimum: Int, maximum: Int, rise: Nanoseconds, fall: Nanoseconds,
+        pause: Nanoseconds
+    ) -> ScalingPolicy? {
+        let target: ScalingPolicy.Target
+        switch (requests, latency) {
+        case (let requests?, nil): target = .requests(requests)
+        case (nil, let latency?): target = .latency(latency)
+        case (nil, nil), (.some, .some): return nil
+        }
+        return ScalingPolicy(
+            target: target, minimum: minimum, maximum: maximum, rise: rise, fall: fall, pause: pause)
+    }
+
+    private static let requestsPerBackend: Field<Int?> = .optional(
+        "requestsPerBackend", .integer(1...100_000),
+        "Target for concurrent requests per backend, over all nodes.")
+
+    private static let latency: Field<Nanoseconds?> = .optional(
+        "latency", .duration(from: .milliseconds(1), to: .seconds(600)),
+        "Alternative target: 90 % of the responses arrive within this time.")
+
+    private static let minimum: Field<Int> = .optional(
+        "minimum", .integer(0...ScalingPolicy.most), default: 1, "Minimum number of backends.")
+
+    private static let maximum: Field<Int> = .required(
+        "maximum", .integer(1...ScalingPolicy.most), "Maximum number of backends.")
+
+    private static let rise: Field<Nanoseconds> = .optional(
+        "rise", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(3),
+        "How long the load must need more backends before scaling up.")
+
+    private static let fall: Field<Nanoseconds> = .optional(
+        "fall", .duration(from: .seconds(1), to: .seconds(86_400)), default: .seconds(300),
+        "How long the load must need fewer backends before scaling down.")
+
+    private static let pause: Field<Nanoseconds> = .optional(
+        "pause", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(15),
+        "Minimum time between two decisions. Use the time that a backend needs to start.")
+}
+
+extension Field where Value == ScalingPolicy? {
+    /// Of an upstream.
+    static var scaling: Field {
+        .optional("scaling", .scaling, "Autoscaling: how many backends the load needs. Default: off.")
+    }
+}

@@ -1,0 +1,93 @@
+import Posix
+
+extension Field where Value == [Upstream] {
+    static var upstreams: Field {
+        let list = Schema.array(of: .upstream, count: 0...GatewayConfiguration.Limit.upstreams)
+        let shape = FieldShape(
+            key: "upstreams", shape: list.shape, isRequired: false,
+            documentation: "Groups of backends that serve the same requests.")
+        return Field(key: shape.key, shape: shape) { node, reader in
+            if let node { return list.read(node, &reader) }
+            reader.need(.second)
+            return []
+        }.definingNames
+    }
+}
+
+extension Schema where Value == Upstream {
+    fileprivate static let upstream = tagged("algorithm", default: BalancingAlgorithm.roundRobin) { algorithm in
+        switch algorithm {
+        case .weighted: upstream(of: .explicitlyWeightedBackend)
+        case .roundRobin, .random, .leastConnections, .leastRequestP2C, .peakEWMA, .ipHash: upstream(of: .backend)
+        }
+    }
+
+    private static func upstream(of backend: Schema<BackendEntry>) -> Schema {
+        object(
+            .required("name", .name.distinct(), "Name of the upstream, for routes, commands and messages."),
+            .optional(
+                "algorithm", .choice, default: BalancingAlgorithm.roundRobin,
+                "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend."),
+            .required(
+                "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
+                "Servers of this upstream, by address or DNS name. Others can register themselves."),
+            .optional("health", .healthCheck, default: .standard, "Health checks."),
+            .optional("timeouts", .upstreamTimeouts, default: .standard, "Timeouts for requests to the backends."),
+            .optional(
+                "retries", .integer(0...10), default: Upstream.standardRetries,
+                "Maximum retries of a request on other backends."),
+            .optional("retryPolicy", .retryPolicy, default: .standard, "When and how often requests are retried."),
+            .optional(
+                "ejection", .ejection, default: .standard,
+                "When a backend that fails requests is taken out (outlier detection)."),
+            .optional("limits", .loadLimits, default: .standard, "Limits for concurrent requests."),
+            .slowStart, .sticky, .scaling,
+            .optional(
+                "proxyProtocol", Schema<ProxyHeaderVersion>.choice,
+                "Send a PROXY header with the client's address to the backends. Each request then uses a new "
+                    + "connection. Default: off."),
+            .upstreamTLS,
+            Field.optional(
+                "protocol", .choice, default: BackendVersion.http1,
+                "HTTP version for the backends. \"http2\": HTTP/2, as gRPC needs it; requests share few connections. \"auto\": "
+                    + "HTTP/2 if the backend offers it in the TLS handshake, otherwise HTTP/1.1."
+            ).since(.second),
+            make: Upstream.init
+        ).rule(
+            at: "protocol", { $0.version == .http1 || $0.proxyProtocol == nil },
+            wrong: "requests of several clients cannot share a connection with a PROXY header",
+            right: "use \"http1\", or remove proxyProtocol")
+    }
+}
+
+extension Schema where Value == UpstreamTimeouts {
+    fileprivate static let upstreamTimeouts = object(
+        wait(
+            "connect", upTo: .seconds(60), default: Value.standard.connect,
+            "Time to connect, including the TLS handshake."),
+        wait(
+            "response", upTo: .seconds(3600), default: Value.standard.response,
+            "Time until the response headers arrive."),
+        wait(
+            "idle", upTo: .seconds(3600), default: Value.standard.idle,
+            "Maximum pause while a request or response body is transferred."),
+        wait(
+            "keepAlive", upTo: .seconds(3600), default: Value.standard.keepAlive,
+            "How long an idle backend connection is kept. Use less than the backend's own timeout."),
+        total,
+        make: { connect, response, idle, keepAlive, total in
+            UpstreamTimeouts(connect: connect, response: response, idle: idle, keepAlive: keepAlive, total: total)
+        })
+
+    private static var total: Field<Nanoseconds?> {
+        .optional(
+            "total", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(86_400)),
+            "Time for the whole request, including retries. Default: no limit.")
+    }
+
+    private static func wait(
+        _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
+    ) -> Field<Nanoseconds> {
+        .optional(key, .duration(from: .milliseconds(10), to: longest), default: standard, documentation)
+    }
+}

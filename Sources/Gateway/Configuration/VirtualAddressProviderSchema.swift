@@ -1,0 +1,78 @@
+import Posix
+import VirtualIP
+
+extension VirtualAddressProvider {
+    /// As it would be written in a file.
+    fileprivate var text: String {
+        switch self {
+        case .loopback: "{ provider: \"loopback\" }"
+        case .netlink(let interface): "{ provider: \"netlink\", interface: \"\(interface)\" }"
+        case .exec(let hook): "{ provider: \"exec\", command: \"\(hook.command)\" }"
+        case .none: "{ provider: \"none\" }"
+        }
+    }
+}
+
+/// The providers of virtual addresses; the raw value is the name in files.
+private enum ProviderWord: String, CaseIterable {
+    case loopback
+    case netlink
+    case exec
+    case none
+}
+
+extension Schema where Value == VirtualAddressProvider {
+    static let virtualAddressProvider = tagged(
+        "provider", default: nil as ProviderWord?, write: { $0.text }
+    ) { provider in
+        switch provider {
+        case .loopback: object(providerField, make: { _ in .loopback })
+        case .netlink: object(providerField, interface, make: { .netlink(interface: $1) })
+        case .exec:
+            object(
+                providerField, command, timeout, statusInterval,
+                make: { _, command, timeout, interval in
+                    .exec(AddressHook(command: command, limits: .init(timeout: timeout, statusInterval: interval)))
+                })
+        case .none: object(providerField, make: { _ in .none })
+        }
+    }
+
+    private static var providerField: Field<ProviderWord> {
+        .required(
+            "provider", .choice,
+            "\"netlink\": add them to a network interface. \"exec\": run a command, for clouds. \"loopback\": 127.0.0.0/8, "
+                + "for tests on one machine. \"none\": this node holds none.")
+    }
+
+    private static var command: Field<String> {
+        .required("command", .filePath, "Command that claims, releases and checks an address. See docs/hooks.md.")
+    }
+
+    private static var timeout: Field<Nanoseconds> {
+        .optional(
+            "timeout", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(5),
+            "Time after which a call is killed.")
+    }
+
+    private static var statusInterval: Field<Nanoseconds> {
+        .optional(
+            "statusInterval", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(2),
+            "Time between two status checks of a held address.")
+    }
+
+    private static var interface: Field<String> {
+        .required("interface", .interfaceName, "Network interface for the virtual addresses.")
+    }
+}
+
+extension Schema where Value == String {
+    fileprivate static var interfaceName: Schema {
+        let noun = "an interface such as \"eth0\", of 1 to 15 bytes"
+        return text(noun) { text throws(TextFault) in
+            guard 1...15 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "/") })
+            else { throw TextFault(wrong: "\(quoted(text)) is not an interface name", right: "use \(noun)") }
+            return text
+        }
+    }
+}

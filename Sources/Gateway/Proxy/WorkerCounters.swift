@@ -1,0 +1,119 @@
+import Synchronization
+import TLS
+import VirtualIP
+
+/// The counters of one worker: only its thread writes, any thread reads.
+struct WorkerCounters: ~Copyable {
+    let requests = Atomic<UInt64>(0)
+    let responses1xx = Atomic<UInt64>(0)
+    let responses2xx = Atomic<UInt64>(0)
+    let responses3xx = Atomic<UInt64>(0)
+    let responses4xx = Atomic<UInt64>(0)
+    let responses5xx = Atomic<UInt64>(0)
+    let retries = Atomic<UInt64>(0)
+    let cutShort = Atomic<UInt64>(0)
+    let bytesReceived = Atomic<UInt64>(0)
+    let bytesSent = Atomic<UInt64>(0)
+    let connectionsAccepted = Atomic<UInt64>(0)
+    let connectionsRefused = Atomic<UInt64>(0)
+    let upstreamConnects = Atomic<UInt64>(0)
+    let activeRequests = Atomic<Int>(0)
+    let clientConnections = Atomic<Int>(0)
+    let upstreamConnections = Atomic<Int>(0)
+    let upstreamStreams = Atomic<Int>(0)
+    /// Of the open ones of clients: the guard would move them if the process were killed now.
+    let guardedConnections = Atomic<Int>(0)
+    let handshakes = HandshakeCounters()
+    let introductions = IntroductionCounters()
+    let http2Requests = Atomic<UInt64>(0)
+    let http2Connections = Atomic<Int>(0)
+    let floods = CaseCounters<FloodKind>()
+    let compressedFrom = Atomic<UInt64>(0)
+    let compressedTo = Atomic<UInt64>(0)
+    let uncompressed = Atomic<UInt64>(0)
+    let cacheHits = Atomic<UInt64>(0)
+    let cacheMisses = Atomic<UInt64>(0)
+    let cachePasses = Atomic<UInt64>(0)
+    let cacheRefreshes = Atomic<UInt64>(0)
+    let nodeFetchesDone = Atomic<UInt64>(0)
+    let nodeFetchesFailed = Atomic<UInt64>(0)
+
+    func add(to total: inout ProxyStatistics) {
+        total.requests += requests.load(ordering: .relaxed)
+        total.responses[0] += responses1xx.load(ordering: .relaxed)
+        total.responses[1] += responses2xx.load(ordering: .relaxed)
+        total.responses[2] += responses3xx.load(ordering: .relaxed)
+        total.responses[3] += responses4xx.load(ordering: .relaxed)
+        total.responses[4] += responses5xx.load(ordering: .relaxed)
+        total.retries += retries.load(ordering: .relaxed)
+        total.cutShort += cutShort.load(ordering: .relaxed)
+        total.bytesReceived += bytesReceived.load(ordering: .relaxed)
+        total.bytesSent += bytesSent.load(ordering: .relaxed)
+        total.connectionsAccepted += connectionsAccepted.load(ordering: .relaxed)
+        total.connectionsRefused += connectionsRefused.load(ordering: .relaxed)
+        total.upstreamConnects += upstreamConnects.load(ordering: .relaxed)
+        total.handshakes += handshakes.full.load(ordering: .relaxed)
+        total.resumedHandshakes += handshakes.resumed.load(ordering: .relaxed)
+        total.backendHandshakes += handshakes.dialled.load(ordering: .relaxed)
+        total.resumedBackendHandshakes += handshakes.dialledResumed.load(ordering: .relaxed)
+        total.failedBackendHandshakes += handshakes.dialledFailed.load(ordering: .relaxed)
+        for fault in HandshakeFault.allCases {
+            total.failedHandshakes[fault, default: 0] += handshakes.failed[fault].pointee.load(ordering: .relaxed)
+        }
+        total.introductions += introductions.accepted.load(ordering: .relaxed)
+        for fault in ProxyHeaderFault.allCases {
+            total.refusedIntroductions[fault, default: 0] += introductions.refused[fault].pointee.load(
+                ordering: .relaxed)
+        }
+        total.http2Requests += http2Requests.load(ordering: .relaxed)
+        total.http2Connections += http2Connections.load(ordering: .relaxed)
+        for kind in FloodKind.allCases {
+            total.floods[kind, default: 0] += floods[kind].pointee.load(ordering: .relaxed)
+        }
+        total.compressedFrom += compressedFrom.load(ordering: .relaxed)
+        total.compressedTo += compressedTo.load(ordering: .relaxed)
+        total.uncompressed += uncompressed.load(ordering: .relaxed)
+        total.cacheHits += cacheHits.load(ordering: .relaxed)
+        total.cacheMisses += cacheMisses.load(ordering: .relaxed)
+        total.cachePasses += cachePasses.load(ordering: .relaxed)
+        total.cacheRefreshes += cacheRefreshes.load(ordering: .relaxed)
+        total.nodeFetchesDone += nodeFetchesDone.load(ordering: .relaxed)
+        total.nodeFetchesFailed += nodeFetchesFailed.load(ordering: .relaxed)
+        total.activeRequests += activeRequests.load(ordering: .relaxed)
+        total.clientConnections += clientConnections.load(ordering: .relaxed)
+        total.upstreamConnections += upstreamConnections.load(ordering: .relaxed)
+        total.upstreamStreams += upstreamStreams.load(ordering: .relaxed)
+        add(to: &total.moved)
+    }
+
+    func add(to moved: inout MovedConnections) {
+        moved.guarded += UInt64(max(guardedConnections.load(ordering: .relaxed), 0))
+    }
+
+    @inline(__always)
+    func countResponse(status: UInt16) {
+        switch status / 100 {
+        case 2: responses2xx.increase()
+        case 3: responses3xx.increase()
+        case 4: responses4xx.increase()
+        case 1: responses1xx.increase()
+        default: responses5xx.increase()
+        }
+    }
+}
+
+extension Atomic where Value == UInt64 {
+    /// For a counter with one writer: a plain store in place of a locked instruction.
+    @inline(__always)
+    borrowing func increase(by amount: UInt64 = 1) {
+        store(load(ordering: .relaxed) &+ amount, ordering: .relaxed)
+    }
+}
+
+extension Atomic where Value == Int {
+    /// For a gauge with one writer: a plain store in place of a locked instruction.
+    @inline(__always)
+    borrowing func change(by amount: Int) {
+        store(load(ordering: .relaxed) &+ amount, ordering: .relaxed)
+    }
+}

@@ -1,0 +1,61 @@
+import Posix
+import TLS
+
+/// How traffic itself showed that a backend is not well.
+package enum PassiveFailure: Sendable, Hashable, CustomStringConvertible {
+    case connectRefused
+    case connectTimedOut
+    case connectFailed(errno: Int32)
+    /// It accepts connections, but none that can be trusted.
+    case notSecured(ServerFault)
+    case closedBeforeReply
+    case responseTimedOut
+    case invalidResponse(HTTPFault)
+    /// A response that says that the backend failed.
+    case status(UInt16)
+
+    /// The raw value counts; the name is that of the metrics.
+    package enum Kind: Int, Hashable, Sendable, CaseIterable {
+        case connectRefused, connectTimeout, connectFailed, notSecured, closedWithoutResponse, responseTimeout,
+            invalidResponse, status
+
+        package var name: String {
+            switch self {
+            case .connectRefused: "connect-refused"
+            case .connectTimeout: "connect-timeout"
+            case .connectFailed: "connect-failed"
+            case .notSecured: "not-secured"
+            case .closedWithoutResponse: "closed-without-response"
+            case .responseTimeout: "response-timeout"
+            case .invalidResponse: "invalid-response"
+            case .status: "status"
+            }
+        }
+    }
+
+    package var kind: Kind {
+        switch self {
+        case .connectRefused: .connectRefused
+        case .connectTimedOut: .connectTimeout
+        case .connectFailed: .connectFailed
+        case .notSecured: .notSecured
+        case .closedBeforeReply: .closedWithoutResponse
+        case .responseTimedOut: .responseTimeout
+        case .invalidResponse: .invalidResponse
+        case .status: .status
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .connectRefused: "connect refused"
+        case .connectTimedOut: "connect timed out"
+        case .connectFailed(let code): "connect failed: \(SystemError.message(for: code))"
+        case .notSecured(let fault): fault.description
+        case .closedBeforeReply: "closed the connection without a response"
+        case .responseTimedOut: "no response in time"
+        case .invalidResponse(let fault): "invalid response: \(fault.reason)"
+        case .status(let status): "status \(status)"
+        }
+    }
+}

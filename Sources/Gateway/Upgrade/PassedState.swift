@@ -1,0 +1,94 @@
+import Posix
+import Raft
+import VirtualIP
+
+/// From where the new process goes on.
+package struct PassedState: Hashable, Sendable, BinaryCodable {
+    package var continuation: Continuation?
+    /// The node knew a leader and, as one, had a quorum.
+    package var hadQuorum: Bool
+    package var hasNotices: Bool
+    package var watch: GuardWatch?
+
+    package init(continuation: Continuation?, hadQuorum: Bool, hasNotices: Bool, watch: GuardWatch?) {
+        self.continuation = continuation
+        self.hadQuorum = hadQuorum
+        self.hasNotices = hasNotices
+        self.watch = watch
+    }
+
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        continuation = try reader.read(UInt8.self) == 1 ? try Continuation(from: &reader) : nil
+        hadQuorum = try reader.read(UInt8.self) == 1
+        hasNotices = try reader.read(UInt8.self) == 1
+        watch = try reader.readOptional("guard")
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(UInt8(continuation == nil ? 0 : 1))
+        continuation?.write(to: &writer)
+        writer.write(UInt8(hadQuorum ? 1 : 0))
+        writer.write(UInt8(hasNotices ? 1 : 0))
+        writer.write(optional: watch)
+    }
+}
+
+extension Continuation {
+    private static let votersLimit = 64
+
+    fileprivate init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(
+            term: Term(try reader.read()),
+            last: LogPosition(term: Term(try reader.read()), index: LogIndex(try reader.read())),
+            commit: LogIndex(try reader.read()), releasedThrough: Term(try reader.read()), leading: nil,
+            boot: try reader.read(),
+            answered: HeartbeatStamp(round: try reader.read(), sentAt: Instant(nanoseconds: try reader.read())),
+            borrowed: try reader.readOptional("loan"))
+        guard try reader.read(UInt8.self) == 1 else { return }
+        leading = Leading(
+            heartbeats: try reader.read(), claimableFrom: Instant(nanoseconds: try reader.read()),
+            longLease: Instant(nanoseconds: try reader.read()),
+            granted: try reader.readList("voters", limit: Self.votersLimit) { reader throws(DecodingFault) in
+                NodeID(try reader.read())
+            })
+    }
+
+    fileprivate func write(to writer: inout BinaryWriter) {
+        writer.write(term.number)
+        writer.write(last.term.number)
+        writer.write(last.index.number)
+        writer.write(commit.number)
+        writer.write(releasedThrough.number)
+        writer.write(boot)
+        writer.write(answered.round)
+        writer.write(answered.sentAt.nanoseconds)
+        writer.write(optional: borrowed)
+        writer.write(UInt8(leading == nil ? 0 : 1))
+        guard let leading else { return }
+        writer.write(leading.heartbeats)
+        writer.write(leading.claimableFrom.nanoseconds)
+        writer.write(leading.longLease.nanoseconds)
+        writer.write(list: leading.granted) { $0.write($1.number) }
+    }
+}
+
+extension Borrowed: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        self.init(
+            grant: GrantID(term: Term(try reader.read()), round: try reader.read()),
+            rights: try reader.readList("rights", limit: GatewayConfiguration.Limit.virtualAddresses) {
+                reader throws(DecodingFault) in Right(high: try reader.read(), low: try reader.read())
+            },
+            validUntil: Instant(nanoseconds: try reader.read()))
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(grant.term.number)
+        writer.write(grant.round)
+        writer.write(list: rights) { writer, right in
+            writer.write(right.high)
+            writer.write(right.low)
+        }
+        writer.write(validUntil.nanoseconds)
+    }
+}

@@ -1,0 +1,65 @@
+import Posix
+import Raft
+import VirtualIP
+
+/// What the new process has to agree with before it may take over.
+package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
+    /// What no other process of the node can change, each with its name in the node file.
+    package var fixed: [Setting]
+    package var workers: UInt32
+    /// `GuardOrder.version` of the guard that is handed over; 0 for none.
+    package var guardVersion: UInt8
+
+    package struct Setting: Hashable, Sendable {
+        package var name: String
+        package var value: String
+    }
+
+    package init(_ node: NodeConfiguration, workers: Int, guardVersion: UInt8) {
+        fixed = [
+            Setting(name: "cluster", value: node.cluster), Setting(name: "node.id", value: "\(node.node.id)"),
+            Setting(name: "dataDirectory", value: node.dataDirectory),
+            Setting(name: "peers", value: node.ownPeer.map { "\($0.raft)" } ?? ""),
+            Setting(name: "admin", value: "\(node.admin)"),
+            Setting(name: "virtualAddress", value: "\(node.virtualAddress)"),
+        ]
+        self.workers = UInt32(workers)
+        self.guardVersion = guardVersion
+    }
+
+    /// Why a process that would offer `own` can not take this one up; nil when it can.
+    package func obstacle(for own: UpgradeOffer) -> String? {
+        for setting in fixed where !own.fixed.contains(setting) {
+            return "the node file has another \(setting.name) than the running node (\(setting.value)), which takes a "
+                + "restart: drain the node, then restart it"
+        }
+        if own.workers < workers {
+            return "there would be \(own.workers) workers instead of \(workers), and each of them has a share of the "
+                + "waiting connections: drain the node, then restart it"
+        }
+        if guardVersion != 0 && guardVersion != GuardOrder.version {
+            return "this version needs another guard of the virtual addresses than the one that runs: drain the node, "
+                + "then restart it"
+        }
+        return nil
+    }
+
+    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        fixed = try reader.readList("settings", limit: 64) { reader throws(DecodingFault) in
+            Setting(
+                name: try reader.readText("name", limit: UpgradeMessage.Limit.text),
+                value: try reader.readText("value", limit: UpgradeMessage.Limit.text))
+        }
+        workers = try reader.read()
+        guardVersion = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(list: fixed) { writer, setting in
+            writer.write(setting.name)
+            writer.write(setting.value)
+        }
+        writer.write(workers)
+        writer.write(guardVersion)
+    }
+}

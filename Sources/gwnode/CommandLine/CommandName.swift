@@ -1,0 +1,64 @@
+/// A command of gwnode, as its words say it.
+package enum CommandName: String, CaseIterable, Sendable {
+    case run
+    case proxy
+    case demo
+    case demoBackend = "demo-backend"
+    case validate
+    case status
+    case configShow = "config show"
+    case configApply = "config apply"
+    case configHistory = "config history"
+    case configDiff = "config diff"
+    case configRollback = "config rollback"
+    case events
+    case top
+    case limits
+    case membersList = "members list"
+    case membersAdd = "members add"
+    case membersPromote = "members promote"
+    case membersRemove = "members remove"
+    case leaderTransfer = "leader transfer"
+    case nodeDrain = "node drain"
+    case nodeUndrain = "node undrain"
+    case upgrade
+    case drill
+    case certificatesInit = "certificates init"
+    case certificatesIssue = "certificates issue"
+    case keysList = "keys list"
+    case keysGet = "keys get"
+    case keysPut = "keys put"
+    case keysDelete = "keys delete"
+    case consumersList = "consumers list"
+    case consumersAdd = "consumers add"
+    case consumersKey = "consumers key"
+    case consumersPassword = "consumers password"
+    case consumersRemove = "consumers remove"
+    case cachePurge = "cache purge"
+    case snapshotSave = "snapshot save"
+    case snapshotShow = "snapshot show"
+    case snapshotRestore = "snapshot restore"
+    case forceNewCluster = "force-new-cluster"
+    case backendList = "backend list"
+    case backendEnable = "backend enable"
+    case backendDrain = "backend drain"
+    case backendUndrain = "backend undrain"
+    case backendDisable = "backend disable"
+    case backendAdd = "backend add"
+    case backendWeight = "backend weight"
+    case backendRegister = "backend register"
+    case backendDeregister = "backend deregister"
+    case backendRemove = "backend remove"
+    case explain
+    case routeWeight = "route weight"
+    case reference
+    case completions
+    case manual
+    case version
+    case help
+
+    package var words: [String] { rawValue.split(separator: " ").map(String.init) }
+
+    /// Whether commands of two words begin with this one.
+    static func isGroup(_ word: String) -> Bool { allCases.contains { $0.words.count == 2 && $0.words[0] == word } }
+}

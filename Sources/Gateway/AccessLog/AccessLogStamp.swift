@@ -3,7 +3,6 @@ import Posix
 
 /// The second in which a line is written, in UTC: `22/Nov/2026:13:07:05 +0000`, in JSON `2026-11-22T13:07:05Z`.
 struct AccessLogStamp {
-    private static let capacity = 26
     private var text = InlineArray<26, UInt8>(repeating: 0)
     private var count = 0
 

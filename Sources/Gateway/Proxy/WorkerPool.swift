@@ -254,15 +254,6 @@ package final class WorkerPool: Sendable {
     /// Of machines that died.
     package var rebuilt: RebuiltConnections { rebuilds.counts(sharing) }
 
-    /// The same for each worker by itself.
-    package var statisticsByWorker: [ProxyStatistics] {
-        workers.map { worker in
-            var statistics = ProxyStatistics()
-            worker.counters.pointee.add(to: &statistics)
-            return statistics
-        }
-    }
-
     private func post(_ command: WorkerCommand) {
         for worker in workers { post(command, to: worker) }
     }

@@ -52,7 +52,7 @@ package struct AdminRequest: Hashable, Sendable {
     package static func segments(_ path: some StringProtocol) -> [String]? {
         var segments: [String] = []
         for segment in path.split(separator: "/") {
-            guard let decoded = percentDecoded(segment) else { return nil }
+            guard let decoded = PercentEncoding.decode(segment) else { return nil }
             segments.append(decoded)
         }
         return segments
@@ -63,35 +63,11 @@ package struct AdminRequest: Hashable, Sendable {
         var query: [String: String] = [:]
         for pair in text.split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let name = percentDecoded(parts[0]), let value = percentDecoded(parts.count == 2 ? parts[1] : "")
+            guard let name = PercentEncoding.decode(parts[0]),
+                let value = PercentEncoding.decode(parts.count == 2 ? parts[1] : "")
             else { return nil }
             query[name] = value
         }
         return query
-    }
-
-    private static func percentDecoded(_ text: some StringProtocol) -> String? {
-        var bytes: [UInt8] = []
-        var rest = text.utf8[...]
-        while let byte = rest.popFirst() {
-            guard byte == UInt8(ascii: "%") else {
-                bytes.append(byte)
-                continue
-            }
-            guard let high = rest.popFirst().flatMap(hexValue), let low = rest.popFirst().flatMap(hexValue) else {
-                return nil
-            }
-            bytes.append(high << 4 | low)
-        }
-        return String(validating: bytes, as: UTF8.self)
-    }
-
-    private static func hexValue(_ byte: UInt8) -> UInt8? {
-        switch byte {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-        case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-        case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-        case _: nil
-        }
     }
 }

@@ -140,7 +140,7 @@ package enum JournalEvent: Hashable, Sendable, CustomStringConvertible {
         case .registrationExpired(let backend, let id):
             "backend \(backend) removed: registration \(id) expired"
         case .nameResolved(let name, let addresses, let new, let gone):
-            "\(name) has \(addresses) address\(addresses == 1 ? "" : "es"), \(new) new, \(gone) gone"
+            "\(name) has \(counted(addresses, "address", plural: "addresses")), \(new) new, \(gone) gone"
         case .addressLent(let address, let node): "virtual address \(address) moved to node \(node)"
         case .addressReturned(let address): "virtual address \(address) moved back to the leader"
         case .scalingDecided(let upstream, let desired, let number):

@@ -23,14 +23,14 @@ package struct Shortcomings: Hashable, Sendable, Comparable, CustomStringConvert
 
     package var description: String {
         var parts: [String] = []
-        if closedPorts > 0 { parts.append("it cannot open \(closedPorts) client port\(closedPorts == 1 ? "" : "s")") }
+        if closedPorts > 0 { parts.append("it cannot open \(counted(closedPorts, "client port"))") }
         if lostUpstreams > 0 {
             parts.append(
-                "it cannot reach any backend of \(lostUpstreams) upstream\(lostUpstreams == 1 ? "" : "s"), but other nodes can"
+                "it cannot reach any backend of \(counted(lostUpstreams, "upstream")), but other nodes can"
             )
         }
         if refusedAddresses > 0 {
-            parts.append("it cannot add \(refusedAddresses) virtual address\(refusedAddresses == 1 ? "" : "es")")
+            parts.append("it cannot add \(counted(refusedAddresses, "virtual address", plural: "virtual addresses"))")
         }
         return parts.joined(separator: ", ")
     }

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// `gwnode config show`, `apply`, `history`, `diff` and `rollback`.
 enum ConfigurationCommands {
@@ -16,7 +17,7 @@ enum ConfigurationCommands {
     private static func noteRegistrations(_ client: ClusterClient) throws(CommandFailure) {
         let count = try client.status(.stale).upstreams.flatMap(\.backends).count { $0.registration != nil }
         if count > 0 {
-            Terminal.note("not shown: \(count) registered backend\(count == 1 ? "" : "s"); see `gwnode backend list`")
+            Terminal.note("not shown: \(counted(count, "registered backend")); see `gwnode backend list`")
         }
     }
 

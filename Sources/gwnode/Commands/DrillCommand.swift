@@ -102,7 +102,7 @@ enum DrillCommand {
     private static func askForConsent(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandFailure)
     {
         let plan =
-            "would \(kind.deed) in cluster \(Terminal.printable(status.cluster)), \(count) time\(count == 1 ? "" : "s"), "
+            "would \(kind.deed) in cluster \(Terminal.printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
         guard isatty(STDIN_FILENO) == 1 else { throw CommandFailure(.failure, "\(plan); add --yes to confirm") }
         Terminal.write("\(plan). Do it? [y/N] ")

@@ -79,7 +79,7 @@ enum ForceNewClusterCommand {
             }
             others = removed.isEmpty ? "no other node" : removed.joined(separator: ", ")
             let keys = state.keys.records.count
-            content = "configuration \(state.cluster.revision) and \(keys) key\(keys == 1 ? "" : "s")"
+            content = "configuration \(state.cluster.revision) and \(counted(keys, "key"))"
         }
     }
 }

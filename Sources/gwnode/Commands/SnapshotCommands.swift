@@ -90,7 +90,7 @@ enum SnapshotCommands {
     }
 
     private static func summary(of archive: SnapshotArchive) -> String {
-        let keys = "\(archive.keyCount) key\(archive.keyCount == 1 ? "" : "s")"
+        let keys = counted(archive.keyCount, "key")
         return Terminal.printable(
             "configuration \(archive.revision) and \(keys) of cluster \(archive.cluster), taken \(archive.takenAt)")
     }

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// `gwnode validate`.
 package enum ValidateCommand {
@@ -70,6 +71,6 @@ package enum ValidateCommand {
     }
 
     private static func count(_ elements: [some Any], _ noun: String) -> String {
-        "\(elements.count) \(noun)\(elements.count == 1 ? "" : "s")"
+        counted(elements.count, noun)
     }
 }

@@ -22,10 +22,10 @@ package struct DrillReport: Sendable {
 
     /// The distribution of each figure, and of the first answers a histogram.
     package var summary: [String] {
-        let count = "\(rounds.count) round\(rounds.count == 1 ? "" : "s")"
+        let count = counted(rounds.count, "round")
         let lost = rounds.reduce(0) { $0 + $1.lost }
         guard !rounds.isEmpty else { return ["no round succeeded"] }
-        var lines = ["", "\(count), \(lost) request\(lost == 1 ? "" : "s") lost"]
+        var lines = ["", "\(count), \(counted(lost, "request")) lost"]
         for (name, pick) in [("minimum", \DrillDistribution.minimum), ("median", \.median), ("maximum", \.maximum)] {
             let cells = figures.map { figure in DrillDistribution(figure).map { Self.milliseconds($0[keyPath: pick]) } }
             lines.append(

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 import VirtualIP
 
 /// A status as text for people: what is wrong first, then the cluster in 80 columns, or all of it.
@@ -39,7 +40,7 @@ package enum StatusReport {
         var text = isHealthy ? "healthy" : ""
         if count > 0 {
             let noun = isHealthy ? "warning" : "problem"
-            text += "\(isHealthy ? ", " : "")\(count) \(noun)\(count == 1 ? "" : "s"), above"
+            text += "\(isHealthy ? ", " : "")\(counted(count, noun)), above"
         }
         return coloured ? (isHealthy ? Terminal.Style.good : .bad).applied(to: text) : text
     }
@@ -109,7 +110,7 @@ package enum StatusReport {
                 let count = name.addresses.count
                 let age = name.ageSeconds.map { "answered \($0) s ago" } ?? "no answer yet"
                 let text =
-                    "\(BackendNameKey(upstream: upstream.name, name: name.name)): \(count) address\(count == 1 ? "" : "es"), \(age)"
+                    "\(BackendNameKey(upstream: upstream.name, name: name.name)): \(counted(count, "address", plural: "addresses")), \(age)"
                     + (name.problem.map { "; \($0)" } ?? "")
                 let isBad = coloured && name.problem != nil
                 return wrapped(text, to: limit).map { isBad ? Terminal.Style.bad.applied(to: $0) : $0 }

@@ -77,7 +77,7 @@ package enum Judgement {
                 !status.quorum || node.member != .voter
                 ? "clients of this node's own address get no answer"
                 : spare > 0
-                    ? "the other nodes serve clients; the cluster tolerates \(spare) more failure\(spare == 1 ? "" : "s")"
+                    ? "the other nodes serve clients; the cluster tolerates \(counted(spare, "more failure"))"
                     : "the other nodes serve clients; one more failure is an outage"
             return Finding(
                 subject: "node \(node.name)", severity: .degraded, what: "\(node.name) is unreachable", effect: effect,

@@ -30,7 +30,8 @@ enum WriteMutants {
         try copy(
             addresses + "/Claim", to: output + "/Sources/VirtualIP",
             only: [
-                "AddressTrouble.swift", "Resignations.swift", "VirtualIPClaim.swift", "VirtualIPManager.swift",
+                "AddressKeeper.swift", "AddressTrouble.swift", "Resignations.swift", "VirtualIPClaim.swift",
+                "VirtualIPManager.swift",
                 "VirtualIPProvider.swift",
             ])
         try write(switches, to: output + "/Sources/Raft/Switches.swift")

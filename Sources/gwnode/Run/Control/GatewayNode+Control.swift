@@ -18,14 +18,15 @@ extension GatewayNode {
         tellWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
+        @Sendable func propose(_ command: Command, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
+            raft.propose(command.encoded(), timeout: timeout) { _ in done() }
+        }
         let keeper = NameKeeper(names, serving)
         let issuerKeys = IssuerKeyKeeper(workers.tokenKeys)
         let proposals = OwnProposals(
             node: configuration, view: view, serving: serving, seed: seed, renewals: renewals, names: keeper,
             issuerKeys: issuerKeys,
-            propose: { command, timeout, done in
-                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-            }, takeSample: services.liveBoard.takeSample, publishInfo: { raft.publish(info: $0) },
+            propose: propose, takeSample: services.liveBoard.takeSample, publishInfo: { raft.publish(info: $0) },
             send: { raft.send(note: $0, to: $1) },
             membersBelow: { services.sources(of: view.current, isStale: true).members(below: $0) })
         let addresses = VirtualAddressPlan(node: configuration, view: view, supplement: serving.supplement) {
@@ -39,9 +40,7 @@ extension GatewayNode {
         let certificates = CertificateKeeper(
             view: view, supplement: serving.supplement, keys: encryption,
             lookUp: NameSources(servers: configuration.nameServers).lookUp,
-            propose: { command, timeout, done in
-                raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-            }, wake: { events.post(.perform {}) })
+            propose: propose, wake: { events.post(.perform {}) })
         let control = ServingControl(
             node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
             issuerKeys: issuerKeys, encryption: encryption,
@@ -54,9 +53,7 @@ extension GatewayNode {
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)
             })
-        let scaling = ScalingKeeper(node: configuration, services: services) { command, timeout, done in
-            raft.propose(command.encoded(), timeout: timeout) { _ in done() }
-        }
+        let scaling = ScalingKeeper(node: configuration, services: services, propose: propose)
         let members = MembershipKeeper(node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
         let fitness = FitnessKeeper(
             node: configuration, view: view, serving: serving, mover: mover, troubles: troubles

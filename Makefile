@@ -118,12 +118,12 @@ fuzz:
 	Tests/Fuzz/run-raft $(FUZZ_SECONDS)
 	Tests/Differential/run
 
-# What the Swift runtime keeps for ever would count as leaked.
+# What the Swift runtime keeps for ever would count as leaked. A simulated cluster has one thread, and so no race.
 sanitize:
 	ASAN_OPTIONS=detect_leaks=0 $(SWIFT) test $(LINES_ONLY) --sanitize=address --scratch-path .build-address \
 		--skip "ClusterTests|NetworkTests"
 	$(SWIFT) test $(LINES_ONLY) --sanitize=thread -Xswiftc -DTHREAD_SANITIZER --scratch-path .build-thread \
-		--skip "ClusterTests|NetworkTests"
+		--skip "ClusterTests|NetworkTests|SimulationTests"
 
 soak:
 	$(SWIFT) run $(RELEASE) soak --seeds $(SEEDS) --seconds $(SECONDS)

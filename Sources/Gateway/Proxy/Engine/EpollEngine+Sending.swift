@@ -142,7 +142,8 @@ extension EpollEngine {
 
     package mutating func finishSending(_ slot: Slot) {
         settle(slot)
-        channels[Int(slot.index)].finishSending()
+        let channel = channels + Int(slot.index)
+        channel.pointee.finishSending()
     }
 
     package mutating func close(_ slot: Slot, _ manner: CloseManner) {

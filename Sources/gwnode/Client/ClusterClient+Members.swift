@@ -4,6 +4,10 @@ import Posix
 
 extension ClusterClient {
     private static var pauseMilliseconds: Int32 { 50 }
+    /// Requests under way may finish first.
+    private static let transferTime = NodeConfiguration.longestMoveTimeout + .seconds(5)
+    /// Another node can win the election, or the wanted one can resign at once.
+    private static let transferAttempts = 3
 
     /// The member of that name or id.
     package func member(_ text: String) throws(CommandFailure) -> StatusDocument.Node {
@@ -14,6 +18,25 @@ extension ClusterClient {
         let known = nodes.map { "\($0.name) (\($0.id))" }.joined(separator: ", ")
         throw CommandFailure(
             .failure, Terminal.printable("no node \(text) in this cluster; its nodes are \(known)"))
+    }
+
+    /// Returns when `target` leads; without one, when another node leads than in `before`.
+    func transferLeadership(
+        from before: StatusDocument, to target: UInt64?
+    ) throws(CommandFailure) -> (leader: StatusDocument.Node, StatusDocument) {
+        var present = before
+        for _ in 0..<Self.transferAttempts {
+            _ = try ask(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: target))))
+            let term = present.term
+            let isElected = try wait(Self.transferTime) { status in
+                present = status
+                return status.leader != nil && status.term > term
+            }
+            guard isElected, let leader = present.nodes.first(where: { $0.id == present.leader }) else { break }
+            if target == nil ? leader.id != before.leader : leader.id == target { return (leader, present) }
+        }
+        let state = present.leader.map { "node \($0) leads" } ?? "there is no leader"
+        throw CommandFailure(.failure, "leadership did not move: \(state); try again")
     }
 
     /// Asks for the status until it is as wanted; false when it is not in time.

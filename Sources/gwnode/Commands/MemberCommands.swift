@@ -67,36 +67,17 @@ enum MemberCommands {
 
 /// `gwnode leader transfer`.
 enum LeaderCommands {
-    /// Requests under way may finish first.
-    private static let transferTime = NodeConfiguration.longestMoveTimeout + .seconds(5)
-
-    /// How often the wanted node is asked for while others are faster.
-    private static let attempts = 3
-
     /// Returns when another node leads, the wanted one if there is one.
     static func transfer(_ client: ClusterClient, to node: String?) throws(CommandFailure) -> ExitCode {
-        var before = try client.status()
+        let before = try client.status()
         var target: StatusDocument.Node?
         if let node { target = try client.member(node) }
         if let target, target.id == before.leader {
             Terminal.write("\(Terminal.printable(target.name)) (\(target.id)) is already the leader\n")
             return .success
         }
-        let body = MemberCommands.encoded(LeadershipMoveDocument(to: target?.id))
-        for _ in 0..<attempts {
-            _ = try client.ask(.post("/v1/leader/transfer", body))
-            let former = before
-            let hasMoved = try client.wait(transferTime) { status in
-                before = status
-                return status.leader != nil && status.leader != former.leader && status.term > former.term
-            }
-            guard hasMoved, let leader = before.nodes.first(where: { $0.id == before.leader }) else { break }
-            if target == nil || target?.id == leader.id {
-                Terminal.write("\(Terminal.printable(leader.name)) (\(leader.id)) leads, term \(before.term)\n")
-                return .success
-            }
-        }
-        let present = before.leader.map { "node \($0) leads" } ?? "there is no leader"
-        throw CommandFailure(.failure, "leadership did not move: \(present); try again")
+        let (leader, after) = try client.transferLeadership(from: before, to: target?.id)
+        Terminal.write("\(Terminal.printable(leader.name)) (\(leader.id)) leads, term \(after.term)\n")
+        return .success
     }
 }

@@ -157,8 +157,9 @@ final class Drill {
             throw .failed(error.lines.joined(separator: "; "))
         }
         guard node.id == leader.id else {
-            try order(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: node.id))))
-            _ = try waitUntilHealthy { $0.leader == node.id }
+            do throws(CommandFailure) { _ = try client.transferLeadership(from: status, to: node.id) } catch {
+                throw .failed(error.lines.joined(separator: "; "))
+            }
             return try prepare()
         }
         return Plan(status: status, leader: leader, fault: try fault(of: node))

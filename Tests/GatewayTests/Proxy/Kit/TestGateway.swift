@@ -120,23 +120,22 @@ final class TestGateway {
     }
 
     /// Waits until `condition` holds, at most twenty seconds.
-    func wait(_ condition: () -> Bool) -> Bool {
-        let deadline = Instant.now() + .seconds(20)
-        while Instant.now() < deadline {
-            if condition() { return true }
-            usleep(500)
-        }
-        return false
-    }
+    func wait(_ condition: () -> Bool) -> Bool { look(everyMicroseconds: 500, until: condition) }
 
     /// The same for a condition that makes requests until time has changed their answer.
     func keepAsking(until condition: () throws -> Bool) throws {
+        guard try look(everyMicroseconds: 20_000, until: condition) else {
+            throw Wire.Failure.timedOut("the answer does not change")
+        }
+    }
+
+    private func look(everyMicroseconds pause: UInt32, until condition: () throws -> Bool) rethrows -> Bool {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
-            if try condition() { return }
-            usleep(20_000)
+            if try condition() { return true }
+            usleep(pause)
         }
-        throw Wire.Failure.timedOut("the answer does not change")
+        return false
     }
 }
 

@@ -90,10 +90,10 @@ extension ClusterTests {
                 #expect(
                     eventually(within: .seconds(60)) { condition() ? true : nil } == true, "\(probes.map(\.present))")
             }
-            wait { sum() >= 400 && probes.allSatisfy { $0.present.refused > 0 } }
+            wait { sum() >= 600 && probes.allSatisfy { $0.present.refused > 0 } }
             try event()
             let before = sum()
-            wait { sum() >= before + 400 }
+            wait { sum() >= before + 600 }
             let counts = probes.map { $0.stop() }
             let admitted = Double(sum())
             let most = Self.burst + (Instant.now() - begin).seconds * Self.perSecond
@@ -102,8 +102,7 @@ extension ClusterTests {
             print("rate limit, \(name): \(admitted) admitted, of \(least) to \(most)")
             // Where threads wait for a processor, counts are told a little late.
             #expect(admitted <= most + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
-            // What nodes borrow from a full count is charged as of the end of the loan.
-            #expect(admitted >= least - 0.25 * Self.perSecond, "\(counts)\n\(cluster.logs())")
+            #expect(admitted >= least * 0.97, "\(counts)\n\(cluster.logs())")
         }
 
         @Test func allNodesTogetherLetThroughWhatTheLimitSays() throws {

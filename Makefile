@@ -100,9 +100,9 @@ test-Upgrade:
 
 test-Packaging:
 	Tests/Packaging/schemas $(PRODUCT)
-	package=$$(packaging/debian/build $(PRODUCT) .build/test-packages --quick) && \
+	package=$$(packaging/debian/build $(PRODUCT) $(PACKAGES)) && \
 		Tests/Packaging/run $$package && Tests/Packaging/quick-start $$package && \
-		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) .build/test-packages --quick)
+		Tests/Packaging/first-minute $$package $$(packaging/archive/build $(PRODUCT) $(PACKAGES))
 
 test-Clients test-ACME test-API test-Released test-Docs test-Browser test-TLS: test-%:
 	Tests/apart Tests/$*/run $(PRODUCT)

@@ -114,7 +114,7 @@ package struct ProxyPauses: Sendable {
     package var rest: Nanoseconds
     /// In which another node has to show that it brings an answer, before this one asks the backend.
     package var owner: Nanoseconds
-    /// After which a node that has begun to bring an answer, and says nothing more, is taken for gone.
+    /// A fetch from another node fails when that node sends nothing for this long.
     package var silence: Nanoseconds
     /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
     package var lull: Nanoseconds

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What the new process has to agree with before it may take over.
+/// The old process sends this offer. The new process takes over only if it is compatible with it.
 package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
     /// What no other process of the node can change, each with its name in the node file.
     package var fixed: [Setting]

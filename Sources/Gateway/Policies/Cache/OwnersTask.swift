@@ -8,7 +8,7 @@ package struct OwnersTask: Hashable, Sendable {
 
     /// See `CacheRules.scope`: the other one has to serve the request in the same way.
     package var scope: UInt64
-    /// The purges that the node knows. What was fetched before them is no use to it.
+    /// The purges that the asking node has seen. It does not accept a response that is older than they are.
     package var purges: UInt64
 
     package init(scope: UInt64, purges: UInt64) {

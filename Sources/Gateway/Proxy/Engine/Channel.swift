@@ -106,7 +106,7 @@ struct Channel: BitwiseCopyable {
     @inline(__always)
     var unsentBytes: Int { Int(outbox.count) + Int(backlog.count) }
 
-    /// Has FIN follow what is unsent.
+    /// Sends FIN after the unsent bytes.
     mutating func finishSending() {
         if unsentBytes > 0 { flags.insert(.finishing) } else { shutdown(descriptor, Int32(SHUT_WR)) }
     }

@@ -82,7 +82,7 @@ struct Request {
     var forwardVerdict = ForwardVerdict.unknown
     /// How many of the route's issuers need not be asked for the key of its token any more.
     var issuersPassed: UInt8 = 0
-    /// The place of the one of them whose word `credentialVerdict` is.
+    /// The index of the issuer whose keys the request waits for.
     var askedIssuer: UInt8?
     /// One of them could not tell.
     var hasIssuerFailed = false

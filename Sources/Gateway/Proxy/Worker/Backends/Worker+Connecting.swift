@@ -40,7 +40,7 @@ extension Worker where E: ~Copyable {
         _ choice: Int32, _ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>
     ) {
         endWait(request)
-        // While nobody can be reached, what a request that waits does is no retry until a backend may have seen it.
+        // During an outage, an attempt counts as a retry only if a backend may have received the request before.
         if request.pointee.exchange.isRetried, !request.pointee.wait.isTrying || request.pointee.retryCost != .none {
             countRetry(at: route)
         }

@@ -5,7 +5,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 PROXY_PROCESSOR = "1"
 # Below those that Linux gives to outgoing connections, one of which could take a port before its server does.
-PORTS = random.sample(range(10000, 32768), 1000)
+PORTS = random.sample(range(10000, 32768), 20000)
 
 
 def free_port():

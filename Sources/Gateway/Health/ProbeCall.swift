@@ -105,20 +105,20 @@ struct ProbeCall {
             guard unread.count >= end else { return nil }
             let payload = Array(unread[FrameHead.byteCount..<end])
             unread.removeFirst(end)
-            guard take(kind, head, payload) else { return .notHTTP }
+            guard payload.withUnsafeBytes({ take(kind, head, $0) }) else { return .notHTTP }
         }
         return result
     }
 
     /// False for what is none of HTTP/2.
-    private mutating func take(_ kind: FrameKind?, _ frame: FrameHead, _ payload: [UInt8]) -> Bool {
+    private mutating func take(_ kind: FrameKind?, _ frame: FrameHead, _ payload: UnsafeRawBufferPointer) -> Bool {
         let isAnswer = frame.flags.contains(.acknowledgement)
         switch kind {
         case .settings: if !isAnswer { say(.settings, .acknowledgement) }
-        case .ping: if !isAnswer { say(.ping, .acknowledgement, payload) }
+        case .ping: if !isAnswer { say(.ping, .acknowledgement, Array(payload)) }
         case .headers, .continuation: return takeHead(kind, frame, payload)
         case .data:
-            guard let data = Self.content(frame, payload) else { return false }
+            guard let data = frame.content(of: payload) else { return false }
             answer += data.prefix(Self.answerBytes - answer.count)
             if frame.flags.contains(.endStream) { isEnded = true }
         case .reset: isEnded = true
@@ -127,17 +127,10 @@ struct ProbeCall {
         return true
     }
 
-    /// Without padding.
-    private static func content(_ frame: FrameHead, _ payload: [UInt8]) -> ArraySlice<UInt8>? {
-        guard frame.flags.contains(.padded) else { return payload[...] }
-        guard let padding = payload.first, Int(padding) < payload.count else { return nil }
-        return payload[1..<payload.count - Int(padding)]
-    }
-
-    private mutating func takeHead(_ kind: FrameKind?, _ frame: FrameHead, _ payload: [UInt8]) -> Bool {
+    private mutating func takeHead(_ kind: FrameKind?, _ frame: FrameHead, _ payload: UnsafeRawBufferPointer) -> Bool {
         if kind == .headers {
-            guard let block = Self.content(frame, payload) else { return false }
-            head = Array(frame.flags.contains(.priority) ? block.dropFirst(5) : block)
+            guard let block = frame.content(of: payload) else { return false }
+            head = Array(block)
             endsWithHead = frame.flags.contains(.endStream)
         } else {
             head += payload

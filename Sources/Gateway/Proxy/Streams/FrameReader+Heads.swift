@@ -5,20 +5,12 @@ extension FrameReader {
         _ head: FrameHead, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
     ) throws(StreamError) {
         carrier.pointee.hasSpoken = true
-        guard head.stream != 0 else { throw .protocolError }
-        var (start, end) = (0, payload.count)
-        if head.flags.contains(.padded) {
-            (start, end) = (1, end - Int(payload.first ?? 0))
-        }
-        // The old priorities are not used.
-        if head.flags.contains(.priority) { start += 5 }
-        guard start <= end else { throw .protocolError }
+        guard head.stream != 0, let block = head.content(of: payload) else { throw .protocolError }
         carrier.pointee.openHead =
             carrier.pointee.isServing ? try beginRequest(head, carrier) : try beginAnswer(head, carrier)
         carrier.pointee.openHead.stream = head.stream
         carrier.pointee.openHead.endsStream = head.flags.contains(.endStream)
         carrier.pointee.decoder.begin()
-        let block = UnsafeRawBufferPointer(rebasing: payload[start..<end])
         try decode(block, isLast: head.flags.contains(.endHeaders), carrier)
     }
 

@@ -39,6 +39,15 @@ struct FrameHead {
         stream = Int32(bytes.number(at: 5) & 0x7fff_ffff)
     }
 
+    /// What a whole payload of DATA or HEADERS carries, without padding and the old priorities. Nil if they do not fit.
+    @inline(__always)
+    func content(of payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+        var (start, end) = (0, payload.count)
+        if flags.contains(.padded) { (start, end) = (1, end - Int(payload.first ?? 0)) }
+        if kind == FrameKind.headers.rawValue, flags.contains(.priority) { start += 5 }
+        return start <= end ? UnsafeRawBufferPointer(rebasing: payload[start..<end]) : nil
+    }
+
     /// Writes the head in front of a payload; where that begins.
     @inline(__always)
     @discardableResult

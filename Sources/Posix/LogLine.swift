@@ -94,7 +94,7 @@ package enum LogLine {
         let priority = isForJournal ? "<\(level.priority)>" : ""
         switch format {
         case .text:
-            return "\(priority)\(isForJournal ? "" : "\(time) ")\(level.label) \(escaped(message))\n"
+            return "\(priority)\(isForJournal ? "" : "\(time) ")\(level.label) \(printable(message))\n"
         case .logfmt:
             let (subsystem, rest) = split(message)
             let start = "\(priority)time=\(time) level=\(level) subsystem=\(subsystem) message=\(quoted(rest))"
@@ -137,28 +137,11 @@ package enum LogLine {
             case "\\": result += "\\\\"
             case "\n": result += "\\n"
             case "\t": result += "\\t"
-            case _ where isControl(scalar):
-                let digits = String(scalar.value, radix: 16)
-                result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
+            case _ where !scalar.isPrintable:
+                for unit in scalar.utf16 { result += "\\u" + String(unit, radix: 16, digits: 4) }
             case _: result.unicodeScalars.append(scalar)
             }
         }
         return "\"\(escaped)\""
-    }
-
-    /// Control characters from outside must not forge lines or drive the operator's terminal.
-    private static func escaped(_ message: String) -> String {
-        guard message.unicodeScalars.contains(where: isControl) else { return message }
-        return message.unicodeScalars.reduce(into: "") { result, scalar in
-            if isControl(scalar) {
-                result += "\\u{\(String(scalar.value, radix: 16))}"
-            } else {
-                result.unicodeScalars.append(scalar)
-            }
-        }
-    }
-
-    private static func isControl(_ scalar: Unicode.Scalar) -> Bool {
-        scalar.value < 0x20 || 0x7f...0x9f ~= scalar.value
     }
 }

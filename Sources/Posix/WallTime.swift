@@ -7,6 +7,8 @@ package struct WallTime: Hashable, Comparable, Sendable, CustomStringConvertible
 
     package init(millisecondsSince1970: Int64) { self.millisecondsSince1970 = millisecondsSince1970 }
 
+    package init(secondsSince1970: Int) { millisecondsSince1970 = Int64(secondsSince1970) * 1000 }
+
     package static func now() -> WallTime {
         var value = timespec()
         clock_gettime(CLOCK_REALTIME, &value)
@@ -19,15 +21,21 @@ package struct WallTime: Hashable, Comparable, Sendable, CustomStringConvertible
 
     /// RFC 3339 in UTC with milliseconds: `2026-11-22T13:07:05.123Z`.
     package var description: String {
-        var seconds = time_t(millisecondsSince1970 / 1000)
-        var parts = tm()
+        let parts = parts
+        let clock = [parts.tm_hour, parts.tm_min, parts.tm_sec].map { String($0, digits: 2) }.joined(separator: ":")
+        return "\(day)T\(clock).\(String(millisecondsSince1970 % 1000, digits: 3))Z"
+    }
+
+    /// In UTC: `2026-11-22`.
+    package var day: String {
+        let parts = parts
+        let (year, month) = (String(parts.tm_year + 1900, digits: 4), String(parts.tm_mon + 1, digits: 2))
+        return "\(year)-\(month)-\(String(parts.tm_mday, digits: 2))"
+    }
+
+    private var parts: tm {
+        var (seconds, parts) = (time_t(millisecondsSince1970 / 1000), tm())
         gmtime_r(&seconds, &parts)
-        func padded(_ value: Int32, _ width: Int) -> String {
-            let digits = String(value)
-            return String(repeating: "0", count: max(0, width - digits.count)) + digits
-        }
-        let date = "\(padded(parts.tm_year + 1900, 4))-\(padded(parts.tm_mon + 1, 2))-\(padded(parts.tm_mday, 2))"
-        let clock = "\(padded(parts.tm_hour, 2)):\(padded(parts.tm_min, 2)):\(padded(parts.tm_sec, 2))"
-        return "\(date)T\(clock).\(padded(Int32(millisecondsSince1970 % 1000), 3))Z"
+        return parts
     }
 }

@@ -1,5 +1,4 @@
-import COpenSSL
-import Glibc
+import Posix
 
 /// When a certificate ends that is in force here, or believed.
 package struct CertificateEnd: Hashable, Sendable {
@@ -22,21 +21,8 @@ package struct CertificateEnd: Hashable, Sendable {
 
     /// What the operator has to know; nil while all is well.
     package func warning(at now: Int) -> String? {
-        if seconds <= now { return "\(file) expired on \(CalendarDay(atSeconds: seconds)): renew it" }
+        if seconds <= now { return "\(file) expired on \(WallTime(secondsSince1970: seconds).day): renew it" }
         return seconds - now <= Self.noticeSeconds
-            ? "\(file) expires on \(CalendarDay(atSeconds: seconds)): renew it" : nil
-    }
-}
-
-/// A day in UTC, as ISO 8601 writes it.
-struct CalendarDay: CustomStringConvertible {
-    let description: String
-
-    /// Since 1970.
-    init(atSeconds seconds: Int) {
-        var (time, parts) = (time_t(seconds), tm())
-        gmtime_r(&time, &parts)
-        func padded(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        description = "\(parts.tm_year + 1900)-\(padded(parts.tm_mon + 1))-\(padded(parts.tm_mday))"
+            ? "\(file) expires on \(WallTime(secondsSince1970: seconds).day): renew it" : nil
     }
 }

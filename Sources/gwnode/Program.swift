@@ -167,7 +167,7 @@ package enum Program {
                 return try ForceNewClusterCommand.run(configPath: configPath, isConfirmed: isConfirmed)
             }
         } catch {
-            for line in error.lines { Terminal.note(Terminal.printable(line)) }
+            for line in error.lines { Terminal.note(printable(line)) }
             return error.code
         }
     }

@@ -18,7 +18,7 @@ compile_posix() {
         clang -O1 -g -I Sources/CLinux/include -c "$source" -o "$compiled/$(basename "$source").o"
     done
     swiftc "${swift_flags[@]}" "$@" -module-name Posix -emit-module \
-        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/{,Coding/}*.swift -o "$compiled/Posix.o"
+        -emit-module-path "$compiled/modules/Posix.swiftmodule" -c Sources/Posix/{,Coding/,Text/}*.swift -o "$compiled/Posix.o"
 }
 
 # compile_tls FLAG…

@@ -56,4 +56,11 @@ import Testing
             #expect(made.contains(",\"reason\":\"a\\nb\\u001b[2J\\\"\\\\\\u0000\\u007f\\u009b\\té\",\"name\":\"\"}\n"))
         }
     }
+
+    /// A mark that reverses the text behind it, and an invisible one that takes two units in JSON.
+    @Test(arguments: LogFormat.allCases)
+    func invisibleCharactersAreEscaped(format: LogFormat) {
+        let made = line("raft: a\u{202e}b\u{e0041}😀", [], format)
+        #expect(made.contains(format == .text ? "a\\u{202e}b\\u{e0041}😀" : "a\\u202eb\\udb40\\udc41😀"))
+    }
 }

@@ -1,7 +1,7 @@
+import Posix
+
 /// Percent-encoding of one part of a target (RFC 3986, section 2.1).
 package enum PercentEncoding {
-    private static let digits = Array("0123456789ABCDEF".unicodeScalars)
-
     /// Leaves unreserved characters as they are.
     package static func encode(_ text: String) -> String {
         text.utf8.reduce(into: "") { result, byte in
@@ -17,9 +17,7 @@ package enum PercentEncoding {
             if isUnreserved {
                 result.unicodeScalars.append(scalar)
             } else {
-                result += "%"
-                result.unicodeScalars.append(digits[Int(byte >> 4)])
-                result.unicodeScalars.append(digits[Int(byte & 15)])
+                result += "%" + String(byte, radix: 16, digits: 2, uppercase: true)
             }
         }
     }

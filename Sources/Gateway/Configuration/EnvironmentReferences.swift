@@ -1,3 +1,5 @@
+import Posix
+
 /// `${NAME}` in a configuration file stands for a variable of the environment. Its value is put in before the file is read.
 ///
 /// In a string it is a part of the text, elsewhere a number, `true` or `false`; comments stay as they are. What comes out has no
@@ -12,7 +14,6 @@ package struct EnvironmentReferences {
     }
 
     private static let maximumProblems = 100
-    private static let hexDigits = Array("0123456789abcdef".utf8)
 
     private let source: SourceText
     private let variable: (String) -> String?
@@ -94,7 +95,7 @@ package struct EnvironmentReferences {
         for byte in value.utf8 {
             switch byte {
             case UInt8(ascii: "\\"), UInt8(ascii: "\""), UInt8(ascii: "'"), UInt8(ascii: "$"): output += [0x5c, byte]
-            case 0..<0x20: output += "\\x".utf8 + [Self.hexDigits[Int(byte >> 4)], Self.hexDigits[Int(byte & 15)]]
+            case 0..<0x20: output += "\\x\(String(byte, radix: 16, digits: 2))".utf8
             case _: output.append(byte)
             }
         }

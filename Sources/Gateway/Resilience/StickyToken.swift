@@ -1,3 +1,5 @@
+import Posix
+
 /// 16 hexadecimal digits in a cookie.
 package struct StickyToken: Hashable, Sendable, CustomStringConvertible {
     package static let digits = 16
@@ -5,10 +7,7 @@ package struct StickyToken: Hashable, Sendable, CustomStringConvertible {
 
     package init(number: UInt64) { self.number = number }
 
-    package var description: String {
-        let text = String(number, radix: 16)
-        return String(repeating: "0", count: StickyToken.digits - text.utf8.count) + text
-    }
+    package var description: String { String(number, radix: 16, digits: StickyToken.digits) }
 
     /// Finds the cookie in the value of a Cookie field, RFC 6265 section 4.2. What is not exactly a token is none.
     package init?(cookie name: RawSpan, in field: RawSpan) {

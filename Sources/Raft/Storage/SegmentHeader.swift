@@ -50,10 +50,7 @@ struct SegmentHeader: Hashable, Sendable {
     }
 
     /// `00000000000000000001.wal`
-    static func fileName(_ number: UInt64) -> String {
-        let digits = String(number)
-        return String(repeating: "0", count: 20 - digits.count) + digits + ".wal"
-    }
+    static func fileName(_ number: UInt64) -> String { String(number, digits: 20) + ".wal" }
 
     static func number(ofFile name: String) -> UInt64? {
         guard name.hasSuffix(".wal"), let number = UInt64(name.dropLast(4)), fileName(number) == name else {

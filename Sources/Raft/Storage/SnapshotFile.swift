@@ -57,10 +57,7 @@ enum SnapshotFile {
     }
 
     /// `00000000000000000042.snapshot` for a snapshot through index 42.
-    static func name(_ index: LogIndex) -> String {
-        let digits = String(index.number)
-        return String(repeating: "0", count: 20 - digits.count) + digits + ".snapshot"
-    }
+    static func name(_ index: LogIndex) -> String { String(index.number, digits: 20) + ".snapshot" }
 
     static func index(ofFile name: String) -> LogIndex? {
         guard name.hasSuffix(".snapshot"), let number = UInt64(name.dropLast(9)) else { return nil }

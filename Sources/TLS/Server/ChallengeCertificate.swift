@@ -1,4 +1,5 @@
 import COpenSSL
+import Posix
 
 /// What an authority asks a server for in a handshake of its own, to see that it is the one of a name (RFC 8737).
 package final class ChallengeCertificate: @unchecked Sendable {
@@ -8,9 +9,7 @@ package final class ChallengeCertificate: @unchecked Sendable {
     package init(name: String, authorization: String) throws(TLSFailure) {
         let key = try PrivateKey.make()
         let draft = try CertificateAuthority.Draft(subject: "ACME challenge", publicKey: key, start: 0, days: 1)
-        let digest = SHA256.digest(of: Array(authorization.utf8)).map { byte in
-            (byte < 16 ? "0" : "") + String(byte, radix: 16)
-        }
+        let digest = SHA256.digest(of: Array(authorization.utf8)).map { String($0, radix: 16, digits: 2) }
         try draft.extend(
             issuer: draft.certificate,
             [

@@ -1,5 +1,6 @@
 import COpenSSL
 import Glibc
+import Posix
 
 /// Why this side came to no secured connection with a server that it dialled. In the words of a status: `it` is the
 /// server.
@@ -28,8 +29,8 @@ package enum ServerFault: Hashable, Sendable, CustomStringConvertible {
         case .noTLS: "it does not speak TLS"
         case .closed: "it closed the connection during the TLS handshake"
         case .timedOut: "the TLS handshake timed out"
-        case .expired(let seconds): "its certificate expired on \(CalendarDay(atSeconds: seconds))"
-        case .notYetValid(let seconds): "its certificate is not valid before \(CalendarDay(atSeconds: seconds))"
+        case .expired(let seconds): "its certificate expired on \(WallTime(secondsSince1970: seconds).day)"
+        case .notYetValid(let seconds): "its certificate is not valid before \(WallTime(secondsSince1970: seconds).day)"
         case .otherName(let wanted?, let found): "its certificate is not for \(wanted)\(Self.instead(found))"
         case .otherName(nil, let found):
             "its certificate is not for its address\(Self.instead(found)); set tls.serverName to the name it has"

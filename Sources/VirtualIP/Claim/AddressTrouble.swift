@@ -30,7 +30,7 @@ package struct AddressTrouble: Hashable, Sendable {
     }
 
     static func heldElsewhere(_ address: IPAddress, by hardware: [UInt8]) -> AddressTrouble {
-        let digits = hardware.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
+        let digits = hardware.map { String($0, radix: 16, digits: 2) }
         return AddressTrouble(address, .heldElsewhere, digits.joined(separator: ":"))
     }
 }

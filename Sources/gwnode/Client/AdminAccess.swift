@@ -33,7 +33,7 @@ package struct AdminAccess: Hashable, Sendable {
         var addresses: [AdminPlace] = []
         for part in list.split(separator: ",", omittingEmptySubsequences: false) {
             guard let address = AdminPlace(parsing: String(part)) else {
-                let text = Terminal.printable(String(part))
+                let text = printable(String(part))
                 throw UsageError(
                     "\(source): \"\(text)\" is not an address; use HOST:PORT, such as 127.0.0.1:8091, or unix:PATH")
             }

@@ -17,7 +17,7 @@ extension ClusterClient {
         }
         let known = nodes.map { "\($0.name) (\($0.id))" }.joined(separator: ", ")
         throw CommandFailure(
-            .failure, Terminal.printable("no node \(text) in this cluster; its nodes are \(known)"))
+            .failure, printable("no node \(text) in this cluster; its nodes are \(known)"))
     }
 
     /// Returns when `target` leads; without one, when another node leads than in `before`.

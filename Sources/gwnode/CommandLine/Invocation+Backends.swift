@@ -18,7 +18,7 @@ extension Invocation {
         let (first, last) = (Registrations.timesToLive.lowerBound, Registrations.timesToLive.upperBound)
         let text = parsed.value("--ttl") ?? "30"
         guard let time = Int(text), Registrations.timesToLive.contains(time) else {
-            throw UsageError("--ttl \(Terminal.printable(text)) is not a number of seconds from \(first) to \(last)")
+            throw UsageError("--ttl \(printable(text)) is not a number of seconds from \(first) to \(last)")
         }
         let registration = Registration(
             address: try address(parsed.operands[2]), weight: try parsed.value("--weight").map(weight) ?? 1,
@@ -34,10 +34,10 @@ extension Invocation {
         guard let address = SocketAddress(text) else {
             if HostPort(parsing: text) != nil {
                 throw UsageError(
-                    "\(Terminal.printable(text)) is a DNS name; DNS names are changed in the gateway file, and `gwnode backend list` "
+                    "\(printable(text)) is a DNS name; DNS names are changed in the gateway file, and `gwnode backend list` "
                         + "shows their addresses")
             }
-            throw UsageError("\(Terminal.printable(text)) is not an address such as 10.0.0.1:8080 or [fd00::1]:8080")
+            throw UsageError("\(printable(text)) is not an address such as 10.0.0.1:8080 or [fd00::1]:8080")
         }
         return address
     }
@@ -45,7 +45,7 @@ extension Invocation {
     private static func weight(_ text: String) throws(UsageError) -> Int {
         guard let weight = Int(text), BackendEdit.weights.contains(weight) else {
             let (first, last) = (BackendEdit.weights.lowerBound, BackendEdit.weights.upperBound)
-            throw UsageError("the weight \(Terminal.printable(text)) is not a number from \(first) to \(last)")
+            throw UsageError("the weight \(printable(text)) is not a number from \(first) to \(last)")
         }
         return weight
     }

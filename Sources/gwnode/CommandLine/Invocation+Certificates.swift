@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 extension Invocation {
     static func authority(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
@@ -20,7 +21,7 @@ extension Invocation {
         }
         guard 1...40 ~= name.utf8.count, isName, name.utf8.first != UInt8(ascii: ".") else {
             throw UsageError(
-                "--operator \(Terminal.printable(name)) is not a name of 1 to 40 letters, digits, `-`, `_` and `.`")
+                "--operator \(printable(name)) is not a name of 1 to 40 letters, digits, `-`, `_` and `.`")
         }
         return .issueOperatorCertificate(
             directory: directory(parsed), nodeFile: parsed.operands[0], name: name, days: days,
@@ -35,7 +36,7 @@ extension Invocation {
         guard let text = parsed.value(option) else { return nil }
         guard let number = Int(text), range.contains(number) else {
             let (first, last) = (range.lowerBound, range.upperBound)
-            throw UsageError("\(option) \(Terminal.printable(text)) is not a number from \(first) to \(last)")
+            throw UsageError("\(option) \(printable(text)) is not a number from \(first) to \(last)")
         }
         return number
     }

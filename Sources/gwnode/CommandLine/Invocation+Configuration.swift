@@ -1,10 +1,11 @@
 import Gateway
+import Posix
 
 extension Invocation {
     static func reference(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         guard let word = parsed.value("--schema") else { return .reference }
         guard let kind = ConfigurationFileKind(rawValue: word) else {
-            throw UsageError("--schema \(Terminal.printable(word)) is unknown; use node or gateway")
+            throw UsageError("--schema \(printable(word)) is unknown; use node or gateway")
         }
         return .schema(of: kind)
     }
@@ -17,7 +18,7 @@ extension Invocation {
     private static func revision(_ text: String, of name: String) throws(UsageError) -> Revision {
         guard let revision = Revision(parsing: text) else {
             throw UsageError(
-                "\(name) \(Terminal.printable(text)) is not a revision number; see `gwnode config history`")
+                "\(name) \(printable(text)) is not a revision number; see `gwnode config history`")
         }
         return revision
     }

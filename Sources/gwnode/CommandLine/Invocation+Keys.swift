@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// Where the value of a key comes from.
 package enum KeyValue: Hashable, Sendable {
@@ -10,7 +11,7 @@ extension Invocation {
     static func key(_ parsed: ParsedArguments) throws(UsageError) -> KeyName {
         let text = parsed.operands[0]
         guard let key = KeyName(text) else {
-            throw UsageError("\(Terminal.printable(text)) is not a valid key; a key is \(KeyName.rule)")
+            throw UsageError("\(printable(text)) is not a valid key; a key is \(KeyName.rule)")
         }
         return key
     }
@@ -18,7 +19,7 @@ extension Invocation {
     static func keyPrefix(_ parsed: ParsedArguments) throws(UsageError) -> String {
         let prefix = parsed.operands.first ?? ""
         guard KeyName.isPrefix(prefix) else {
-            throw UsageError("\(Terminal.printable(prefix)) is not a valid prefix; a key is \(KeyName.rule)")
+            throw UsageError("\(printable(prefix)) is not a valid prefix; a key is \(KeyName.rule)")
         }
         return prefix
     }

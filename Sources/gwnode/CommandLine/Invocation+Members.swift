@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 extension Invocation {
     /// `members add`: the node's own `--admin` takes the name of the option that elsewhere says whom to ask.
@@ -6,7 +7,7 @@ extension Invocation {
         let idText = try required("--id", parsed)
         guard let number = Int(idText), NodeConfiguration.nodeIDs.contains(number) else {
             let last = NodeConfiguration.nodeIDs.upperBound
-            throw UsageError("--id \(Terminal.printable(idText)) is not a number from 1 to \(last)")
+            throw UsageError("--id \(printable(idText)) is not a number from 1 to \(last)")
         }
         let document = NewMemberDocument(
             name: try required("--name", parsed), raft: try address("--raft", parsed).description,
@@ -30,7 +31,7 @@ extension Invocation {
     private static func address(_ option: String, _ parsed: ParsedArguments) throws(UsageError) -> HostPort {
         let text = try required(option, parsed)
         guard let address = HostPort(parsing: text) else {
-            throw UsageError("\(option) \(Terminal.printable(text)) is not HOST:PORT, such as 10.0.0.4:8101")
+            throw UsageError("\(option) \(printable(text)) is not HOST:PORT, such as 10.0.0.4:8101")
         }
         return address
     }
@@ -39,11 +40,11 @@ extension Invocation {
         let word = parsed.value("--kind") ?? DrillKind.transfer.rawValue
         guard let kind = DrillKind(rawValue: word) else {
             let known = DrillKind.allCases.map(\.rawValue).joined(separator: ", ")
-            throw UsageError("--kind \(Terminal.printable(word)) is unknown; use \(known)")
+            throw UsageError("--kind \(printable(word)) is unknown; use \(known)")
         }
         let text = parsed.value("--count") ?? "5"
         guard let count = Int(text), 1...1000 ~= count else {
-            throw UsageError("--count \(Terminal.printable(text)) is not a number from 1 to 1000")
+            throw UsageError("--count \(printable(text)) is not a number from 1 to 1000")
         }
         return .drill(try access(parsed), kind, count: count, isConfirmed: parsed.has("--yes"))
     }

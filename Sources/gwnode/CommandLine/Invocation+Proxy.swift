@@ -21,14 +21,14 @@ extension Invocation {
     private static func target(_ text: String) throws(UsageError) -> HostPort {
         if text.hasPrefix("https://") {
             throw UsageError(
-                "--to \(Terminal.printable(text)): HTTPS servers need a gateway file with `tls` in the upstream; "
+                "--to \(printable(text)): HTTPS servers need a gateway file with `tls` in the upstream; "
                     + "start with the files that --print shows")
         }
         var address = text.hasPrefix("http://") ? String(text.dropFirst("http://".count)) : text
         if address.hasSuffix("/") { address.removeLast() }
         if let port = port(address) { return HostPort(host: "127.0.0.1", port: port) }
         if let target = HostPort(parsing: address) { return target }
-        throw UsageError("--to \(Terminal.printable(text)) is not HOST:PORT, as in 127.0.0.1:3000 or localhost:3000")
+        throw UsageError("--to \(printable(text)) is not HOST:PORT, as in 127.0.0.1:3000 or localhost:3000")
     }
 
     private static func proxyListen(_ text: String?) throws(UsageError) -> SocketAddress {
@@ -38,7 +38,7 @@ extension Invocation {
         if let address = HostPort(parsing: text.replacing("localhost:", with: "127.0.0.1:"))?.numericAddress {
             return address
         }
-        throw UsageError("--listen \(Terminal.printable(text)) is not [IP]:PORT, as in :8080 or 127.0.0.1:8080")
+        throw UsageError("--listen \(printable(text)) is not [IP]:PORT, as in :8080 or 127.0.0.1:8080")
     }
 
     /// Of `3000` and `:3000`.

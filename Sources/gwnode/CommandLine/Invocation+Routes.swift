@@ -5,11 +5,11 @@ extension Invocation {
     static func explanation(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let client = parsed.value("--client") ?? ExplainedRequest.standardClient
         guard let address = IPAddress(client) else {
-            throw UsageError("--client \(Terminal.printable(client)) is no IP address as in 203.0.113.9")
+            throw UsageError("--client \(printable(client)) is no IP address as in 203.0.113.9")
         }
         guard let url = parsed.operands.last, url.contains("://") else {
             throw UsageError(
-                "\(Terminal.printable(parsed.operands.last ?? "")) is no address as in https://example.org/api")
+                "\(printable(parsed.operands.last ?? "")) is no address as in https://example.org/api")
         }
         let method = parsed.operands.count == 2 ? parsed.operands[0] : "GET"
         let request = ExplainedRequest(method: method, url: url, headers: parsed.list("-H"), client: address)
@@ -20,7 +20,7 @@ extension Invocation {
         let weights = RouteWeightEdit.weights
         guard let weight = Int(parsed.operands[2]), weights.contains(weight) else {
             throw UsageError(
-                "the weight \(Terminal.printable(parsed.operands[2])) is not a number from \(weights.lowerBound) to "
+                "the weight \(printable(parsed.operands[2])) is not a number from \(weights.lowerBound) to "
                     + "\(weights.upperBound)")
         }
         let edit = RouteWeightEdit(route: parsed.operands[0], upstream: parsed.operands[1], weight: weight)

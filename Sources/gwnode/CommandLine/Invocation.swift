@@ -159,7 +159,7 @@ package enum Invocation: Hashable, Sendable {
     private static func shell(_ name: String) throws(UsageError) -> ShellCompletion {
         guard let shell = ShellCompletion(rawValue: name) else {
             let known = ShellCompletion.allCases.map(\.rawValue).joined(separator: ", ")
-            throw UsageError("no completions for \(Terminal.printable(name)); use \(known)")
+            throw UsageError("no completions for \(printable(name)); use \(known)")
         }
         return shell
     }
@@ -177,7 +177,7 @@ package enum Invocation: Hashable, Sendable {
         guard let text = parsed.value("--base-port") else { return DemoLayout.defaultBasePort }
         guard let port = UInt16(text), DemoLayout.basePorts.contains(port) else {
             let (first, last) = (DemoLayout.basePorts.lowerBound, DemoLayout.basePorts.upperBound)
-            throw UsageError("--base-port \(Terminal.printable(text)) is not a number from \(first) to \(last)")
+            throw UsageError("--base-port \(printable(text)) is not a number from \(first) to \(last)")
         }
         return port
     }
@@ -185,7 +185,7 @@ package enum Invocation: Hashable, Sendable {
     private static func demoBackend(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         guard let text = parsed.value("--listen") else { throw UsageError("demo-backend needs --listen IP:PORT") }
         guard let listen = SocketAddress(text) else {
-            throw UsageError("--listen \(Terminal.printable(text)) is not IP:PORT, such as 127.0.0.1:9001")
+            throw UsageError("--listen \(printable(text)) is not IP:PORT, such as 127.0.0.1:9001")
         }
         let name = parsed.value("--name") ?? text
         guard name.utf8.count <= 64, name.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else {
@@ -224,7 +224,7 @@ package enum Invocation: Hashable, Sendable {
     static func format(_ parsed: ParsedArguments) throws(UsageError) -> OutputFormat {
         guard let word = parsed.value("--format") else { return .table }
         guard let format = OutputFormat(rawValue: word) else {
-            throw UsageError("--format \(Terminal.printable(word)) is unknown; use table or json")
+            throw UsageError("--format \(printable(word)) is unknown; use table or json")
         }
         return format
     }

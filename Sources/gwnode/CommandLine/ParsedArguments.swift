@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// A mistake in the command line, in one line that says what would be right.
 package struct UsageError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -109,4 +110,4 @@ private func advice(_ word: String, _ candidates: [String], _ help: String) -> S
     return "see `\(help)`"
 }
 
-private func quoted(_ text: String) -> String { "\"\(Terminal.printable(text))\"" }
+private func quoted(_ text: String) -> String { "\"\(printable(text))\"" }

@@ -33,7 +33,7 @@ enum BackendCommands {
         for name in upstreams {
             let backend = "\(PercentEncoding.encode(name))/\(PercentEncoding.encode(address.description))"
             _ = try client.ask(.put("/v1/backends/\(backend)", Array(body)))
-            Terminal.write("\(Terminal.printable(name)) \(address) is \(mode.rawValue)\n")
+            Terminal.write("\(printable(name)) \(address) is \(mode.rawValue)\n")
         }
         return .success
     }
@@ -67,13 +67,13 @@ enum BackendCommands {
         let answer = try client.ask(for: RegisteredDocument.self, .put(target(key), body))
         let done = answer.renewed ? "renewed" : "registered"
         let time = "\(answer.ttlSeconds) s"
-        Terminal.write(Terminal.printable("\(key) at \(answer.address) is \(done) for \(time)") + "\n")
+        Terminal.write(printable("\(key) at \(answer.address) is \(done) for \(time)") + "\n")
         return .success
     }
 
     static func deregister(_ client: ClusterClient, _ key: RegistrationKey) throws(CommandFailure) -> ExitCode {
         _ = try client.ask(.delete(target(key)))
-        Terminal.write(Terminal.printable("\(key) is deregistered") + "\n")
+        Terminal.write(printable("\(key) is deregistered") + "\n")
         return .success
     }
 
@@ -87,7 +87,7 @@ enum BackendCommands {
         guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
             throw CommandFailure(.failure, "the node's response has no revision; see `gwnode status`")
         }
-        Terminal.write(Terminal.printable(report(revision)) + "\n")
+        Terminal.write(printable(report(revision)) + "\n")
         return .success
     }
 

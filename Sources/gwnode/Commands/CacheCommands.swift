@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// `gwnode cache purge`.
 enum CacheCommands {
@@ -7,7 +8,7 @@ enum CacheCommands {
     {
         _ = try client.ask(.post("/v1/cache/purge", MemberCommands.encoded(document)))
         let what = document.path ?? document.tag.map { "tag \($0)" } ?? "everything"
-        Terminal.write(Terminal.printable("purged \(what) from the caches of all nodes") + "\n")
+        Terminal.write(printable("purged \(what) from the caches of all nodes") + "\n")
         return .success
     }
 }

@@ -8,7 +8,7 @@ enum ConfigurationCommands {
     ) throws(CommandFailure) -> ExitCode {
         let answer = try text(client, revision, consistency)
         Terminal.write(String(decoding: answer.body, as: UTF8.self))
-        if let tag = answer.entityTag { Terminal.note("revision \(Terminal.printable(tag.filter { $0 != "\"" }))") }
+        if let tag = answer.entityTag { Terminal.note("revision \(printable(tag.filter { $0 != "\"" }))") }
         if revision == nil { try noteRegistrations(client) }
         return .success
     }
@@ -33,7 +33,7 @@ enum ConfigurationCommands {
         guard let revision = document.revision else {
             throw CommandFailure(.failure, "the node's response has no revision; see `gwnode status`")
         }
-        for warning in document.warnings ?? [] { Terminal.note("warning: \(Terminal.printable(warning))") }
+        for warning in document.warnings ?? [] { Terminal.note("warning: \(printable(warning))") }
         Terminal.write(
             document.unchanged == true
                 ? "no change: revision \(revision) already has this text\n" : "revision \(revision) is in force\n")

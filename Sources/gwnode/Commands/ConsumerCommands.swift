@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// `gwnode consumers list`, `add`, `key`, `password` and `remove`.
 enum ConsumerCommands {
@@ -28,21 +29,21 @@ enum ConsumerCommands {
         _ = try client.ask(.put(path(of: name), body))
         let place = groups.isEmpty ? "no group" : "the groups \(groups.joined(separator: ", "))"
         Terminal.write(
-            Terminal.printable("consumer \(name) is set, in \(place); next: gwnode consumers key \(name)") + "\n")
+            printable("consumer \(name) is set, in \(place); next: gwnode consumers key \(name)") + "\n")
         return .success
     }
 
     static func remove(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
         _ = try client.ask(.delete(path(of: name)))
-        Terminal.write(Terminal.printable("consumer \(name) is removed") + "\n")
+        Terminal.write(printable("consumer \(name) is removed") + "\n")
         return .success
     }
 
     /// The key stands alone on the last line, for scripts.
     static func makeKey(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
         let answer = try client.ask(for: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
-        Terminal.write(Terminal.printable("New key for \(name). It is shown only now:") + "\n")
-        Terminal.write(Terminal.printable(answer.key) + "\n")
+        Terminal.write(printable("New key for \(name). It is shown only now:") + "\n")
+        Terminal.write(printable(answer.key) + "\n")
         return .success
     }
 
@@ -50,21 +51,21 @@ enum ConsumerCommands {
         _ client: ClusterClient, _ name: String, _ key: String
     ) throws(CommandFailure) -> ExitCode {
         _ = try client.ask(.delete("\(path(of: name))/keys/\(PercentEncoding.encode(key))"))
-        Terminal.write(Terminal.printable("key \(key) of \(name) is revoked") + "\n")
+        Terminal.write(printable("key \(key) of \(name) is revoked") + "\n")
         return .success
     }
 
     static func setPassword(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
-        let password = try SecretInput.read("New password for \(Terminal.printable(name)): ")
+        let password = try SecretInput.read("New password for \(printable(name)): ")
         _ = try client.ask(
             .put("\(path(of: name))/password", MemberCommands.encoded(PasswordDocument(password: password))))
-        Terminal.write(Terminal.printable("the password of \(name) is set") + "\n")
+        Terminal.write(printable("the password of \(name) is set") + "\n")
         return .success
     }
 
     static func removePassword(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
         _ = try client.ask(.delete("\(path(of: name))/password"))
-        Terminal.write(Terminal.printable("the password of \(name) is removed") + "\n")
+        Terminal.write(printable("the password of \(name) is removed") + "\n")
         return .success
     }
 

@@ -18,7 +18,7 @@ enum DrillCommand {
         let place =
             status.virtualAddresses.count == 1 ? "http://\(service)/" : "an address of its, port \(service.port),"
         Terminal.write(
-            Terminal.printable(
+            printable(
                 "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(place) every 5 ms")
                 + "\n")
         let drill = Drill(client, kind, service: service, interruption)
@@ -37,7 +37,7 @@ enum DrillCommand {
             } catch {
                 switch error {
                 case .interrupted: Terminal.complain("interrupted in round \(number); the fault is repaired")
-                case .failed(let reason): Terminal.complain("round \(number) failed: \(Terminal.printable(reason))")
+                case .failed(let reason): Terminal.complain("round \(number) failed: \(printable(reason))")
                 }
                 exit = .failure
                 break
@@ -87,7 +87,7 @@ enum DrillCommand {
         }
         // A round begins when all are back.
         for node in status.nodes where !node.alive {
-            Terminal.note("waiting for \(Terminal.printable(node.name)), which is down")
+            Terminal.note("waiting for \(printable(node.name)), which is down")
         }
         _ = try Drill.victim(status, kind)
         guard kind == .cut else { return }
@@ -102,7 +102,7 @@ enum DrillCommand {
     private static func askForConsent(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandFailure)
     {
         let plan =
-            "would \(kind.deed) in cluster \(Terminal.printable(status.cluster)), \(counted(count, "time")), "
+            "would \(kind.deed) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
         guard isatty(STDIN_FILENO) == 1 else { throw CommandFailure(.failure, "\(plan); add --yes to confirm") }
         Terminal.write("\(plan). Do it? [y/N] ")

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Gateway
 import Glibc
+import Posix
 
 /// `gwnode events`.
 enum EventsCommand {
@@ -32,7 +33,7 @@ enum EventsCommand {
             for event in document.events { Terminal.write(line(event) + "\n") }
         case .table:
             for event in document.events {
-                Terminal.write("\(Terminal.printable(event.at))  \(Terminal.printable(event.text))\n")
+                Terminal.write("\(printable(event.at))  \(printable(event.text))\n")
             }
         }
         // A node that trails behind another knows less; what was printed once is not printed again.

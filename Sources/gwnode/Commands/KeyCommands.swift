@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Gateway
+import Posix
 
 /// `gwnode keys list`, `get`, `put` and `delete`.
 enum KeyCommands {
@@ -29,7 +30,7 @@ enum KeyCommands {
     ) throws(CommandFailure) -> ExitCode {
         let answer = try client.ask(.get("/v1/keys/\(key)\(consistency == .stale ? "?stale" : "")"))
         Terminal.write(bytes: answer.body)
-        if let tag = answer.entityTag { Terminal.note("revision \(Terminal.printable(tag.filter { $0 != "\"" }))") }
+        if let tag = answer.entityTag { Terminal.note("revision \(printable(tag.filter { $0 != "\"" }))") }
         return .success
     }
 

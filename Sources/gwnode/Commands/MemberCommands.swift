@@ -23,7 +23,7 @@ enum MemberCommands {
         _ client: ClusterClient, id: UInt64, _ document: NewMemberDocument
     ) throws(CommandFailure) -> ExitCode {
         _ = try client.ask(.put("/v1/members/\(id)", encoded(document)))
-        let name = Terminal.printable(document.name)
+        let name = printable(document.name)
         let promise = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
         Terminal.write("\(name) (\(id)) was added to the cluster; it \(promise)\n")
         Terminal.write("Its node file needs `join: true` and these peers:\n")
@@ -34,7 +34,7 @@ enum MemberCommands {
     static func promote(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.put("/v1/members/\(member.id)/vote", []))
-        Terminal.write("\(Terminal.printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
+        Terminal.write("\(printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
         return .success
     }
 
@@ -46,7 +46,7 @@ enum MemberCommands {
         try Consent.obtain(
             for: "Remove \(member.name) for good", Consequences.removing(member, from: try client.status()),
             isConfirmed: isConfirmed)
-        let name = "\(Terminal.printable(member.name)) (\(member.id))"
+        let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.ask(.delete("/v1/members/\(member.id)"))
         let isOut = try client.wait(removalTime) { status in !status.nodes.contains { $0.id == member.id } }
         guard isOut else {
@@ -73,11 +73,11 @@ enum LeaderCommands {
         var target: StatusDocument.Node?
         if let node { target = try client.member(node) }
         if let target, target.id == before.leader {
-            Terminal.write("\(Terminal.printable(target.name)) (\(target.id)) is already the leader\n")
+            Terminal.write("\(printable(target.name)) (\(target.id)) is already the leader\n")
             return .success
         }
         let (leader, after) = try client.transferLeadership(from: before, to: target?.id)
-        Terminal.write("\(Terminal.printable(leader.name)) (\(leader.id)) leads, term \(after.term)\n")
+        Terminal.write("\(printable(leader.name)) (\(leader.id)) leads, term \(after.term)\n")
         return .success
     }
 }

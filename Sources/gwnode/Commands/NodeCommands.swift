@@ -10,7 +10,7 @@ enum NodeCommands {
     static func drain(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.put("/v1/members/\(member.id)/drain", []))
-        let name = "\(Terminal.printable(member.name)) (\(member.id))"
+        let name = "\(printable(member.name)) (\(member.id))"
         var last: StatusDocument?
         let isRelieved = try client.wait(moveTime) { status in
             last = status
@@ -26,7 +26,7 @@ enum NodeCommands {
             return .success
         }
         let leader = last.nodes.first { $0.id == last.leader }
-        let leaderName = leader.map { Terminal.printable($0.name) } ?? "another node"
+        let leaderName = leader.map { printable($0.name) } ?? "another node"
         Terminal.write("\(name) is drained; \(leaderName) leads, term \(last.term)\n")
         return .success
     }
@@ -34,7 +34,7 @@ enum NodeCommands {
     static func undrain(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.delete("/v1/members/\(member.id)/drain"))
-        Terminal.write("\(Terminal.printable(member.name)) (\(member.id)) is no longer drained\n")
+        Terminal.write("\(printable(member.name)) (\(member.id)) is no longer drained\n")
         return .success
     }
 

@@ -31,7 +31,7 @@ enum RouteCommands {
             throw CommandFailure(.failure, "the node's answer names no revision; see `gwnode status`")
         }
         Terminal.write(
-            Terminal.printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)")
+            printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)")
                 + "\n")
         return .success
     }

@@ -13,7 +13,7 @@ enum SnapshotCommands {
         if file.hasSuffix("/") { throw CommandFailure(.failure, "\(file) is a directory; name a file in it") }
         let isPiped = File.isStandardOutput(file)
         try File.write(answer.body, to: file)
-        let line = "\(isPiped ? "standard output" : Terminal.printable(file)): \(summary(of: archive))"
+        let line = "\(isPiped ? "standard output" : printable(file)): \(summary(of: archive))"
         // Standard output holds the backup and nothing else.
         if isPiped { Terminal.note(line) } else { Terminal.write(line + "\n") }
         return .success
@@ -91,7 +91,7 @@ enum SnapshotCommands {
 
     private static func summary(of archive: SnapshotArchive) -> String {
         let keys = counted(archive.keyCount, "key")
-        return Terminal.printable(
+        return printable(
             "configuration \(archive.revision) and \(keys) of cluster \(archive.cluster), taken \(archive.takenAt)")
     }
 }

@@ -92,7 +92,7 @@ final class Drill {
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
-        return (timeline.round, Terminal.printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
+        return (timeline.round, printable("\(plan.leader.name) -> \(next?.name ?? "?")"))
     }
 
     private func watchTakeover(_ plan: Plan, _ probe: DrillClient, _ watch: DrillWatch) throws(DrillEnd)
@@ -186,7 +186,7 @@ final class Drill {
         }
         throw CommandFailure(
             .failure,
-            Terminal.printable(
+            printable(
                 "\(kind.rawValue) needs a voter's process on this machine: \(reasons.joined(separator: "; ")). "
                     + "Run it on a node as root, or use --kind transfer"))
     }

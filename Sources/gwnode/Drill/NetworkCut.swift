@@ -51,6 +51,6 @@ struct NetworkCut {
         let said =
             String(decoding: run.output, as: UTF8.self).split(separator: "\n").first.map(String.init) ?? "no reason"
         throw Failure(
-            reason: "cut needs CAP_NET_ADMIN and a kernel with nftables: nft says \(Terminal.printable(said))")
+            reason: "cut needs CAP_NET_ADMIN and a kernel with nftables: nft says \(printable(said))")
     }
 }

@@ -1,15 +1,16 @@
 import Gateway
+import Posix
 
 /// An explanation for people.
 package enum ExplanationReport {
     package static func text(_ document: ExplanationDocument) -> String {
         var table = TextTable(columns: [.left, .left])
         for step in document.steps {
-            table.add([TextTable.Cell(step.step), TextTable.Cell(Terminal.printable(step.decision))])
+            table.add([TextTable.Cell(step.step), TextTable.Cell(printable(step.decision))])
         }
         var lines = table.lines(coloured: false)
         if let status = document.status { lines.append("The client gets \(status) from the gateway.") }
-        if let head = document.head { lines += ["", "The backend gets:"] + head.map { "  \(Terminal.printable($0))" } }
+        if let head = document.head { lines += ["", "The backend gets:"] + head.map { "  \(printable($0))" } }
         return lines.map { $0 + "\n" }.joined()
     }
 }

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// The kept revisions as text for people.
 package enum HistoryReport {
@@ -21,7 +22,7 @@ package enum DifferenceReport {
         guard Terminal.isPerson else { return difference }
         return difference.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             let shown = line.split(separator: "\t", omittingEmptySubsequences: false)
-                .map { Terminal.printable(String($0)) }.joined(separator: "    ")
+                .map { printable(String($0)) }.joined(separator: "    ")
             guard Terminal.isColoured else { return shown }
             switch line.first {
             case "+": return Terminal.Style.good.applied(to: shown)

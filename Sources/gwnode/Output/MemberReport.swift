@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// The members as text for people.
 package enum MemberReport {
@@ -22,6 +23,6 @@ package enum MemberReport {
         let lines = members.filter { $0.transition != .leaving }.map { node in
             "{ id: \(node.id), name: \"\(node.name)\", raft: \"\(node.raft)\", admin: \"\(node.admin)\" },"
         }
-        return "peers: [\n" + lines.map { "    \(Terminal.printable($0))\n" }.joined() + "],\n"
+        return "peers: [\n" + lines.map { "    \(printable($0))\n" }.joined() + "],\n"
     }
 }

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// Problems as text for people, each on lines of its own.
 package enum ProblemReport {
@@ -9,15 +10,15 @@ package enum ProblemReport {
         problems.flatMap { problem -> [String] in
             let isSevere = problem.severity != Problem.Severity.warning.word
             let what = HelpText.lines(
-                of: Terminal.printable("\(problem.severity): \(problem.what)"), width: limit - indent.count)
+                of: printable("\(problem.severity): \(problem.what)"), width: limit - indent.count)
             let first = what.enumerated().map { index, line -> String in
                 let text = index == 0 ? line : indent + line
                 return coloured && isSevere ? Terminal.Style.bad.applied(to: text) : text
             }
             let rest = HelpText.lines(
-                of: Terminal.printable("\(problem.effect); since \(time(problem.since))"), width: limit - indent.count)
+                of: printable("\(problem.effect); since \(time(problem.since))"), width: limit - indent.count)
             // Never broken, so that it can be copied.
-            let command = problem.command.map { ["$ \(Terminal.printable($0))"] } ?? []
+            let command = problem.command.map { ["$ \(printable($0))"] } ?? []
             return first + (rest + command).map { indent + $0 }
         }
     }

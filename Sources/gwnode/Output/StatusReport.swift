@@ -78,7 +78,7 @@ package enum StatusReport {
         let rows = table.lines(coloured: coloured, limit: width)
         var lines = [rows[0] + "  " + styled("REASON", .heading)]
         for (row, (_, backend)) in zip(rows.dropFirst(), backends) {
-            let reason = Terminal.printable(reason(of: backend))
+            let reason = printable(reason(of: backend))
             // The last column is as wide as its title.
             let gap = String(repeating: " ", count: "HEALTH".count - health(of: backend).text.count + 2)
             if widest + 2 + reason.count <= width {
@@ -217,7 +217,7 @@ package enum StatusReport {
     private static func olderGuards(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let keeper = node.guard, let version = node.version, keeper.version != version else { return nil }
-            return Terminal.printable(
+            return printable(
                 "\(node.name) still has the guard process of version \(keeper.version), pid \(keeper.pid)")
         }
     }
@@ -226,7 +226,7 @@ package enum StatusReport {
     private static func movedConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let moved = node.movedConnections, moved.hasMoved else { return nil }
-            return Terminal.printable(
+            return printable(
                 "\(node.name) handed over \(moved.away) open connections, took over \(moved.here), lost \(moved.lost)")
         }
     }
@@ -235,7 +235,7 @@ package enum StatusReport {
     private static func rebuiltConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let rebuilt = node.rebuiltConnections, rebuilt.hasRebuilt else { return nil }
-            return Terminal.printable(
+            return printable(
                 "\(node.name) restored \(rebuilt.here) open connections of dead nodes and closed \(rebuilt.ended)")
         }
     }
@@ -251,6 +251,6 @@ package enum StatusReport {
     }
 
     private static func wrapped(_ text: String, to limit: Int) -> [String] {
-        HelpText.lines(of: Terminal.printable(text), width: limit)
+        HelpText.lines(of: printable(text), width: limit)
     }
 }

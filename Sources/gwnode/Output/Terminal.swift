@@ -43,17 +43,6 @@ package enum Terminal {
         return (Int(size.ws_row), Int(size.ws_col))
     }
 
-    /// `text` with control characters made visible: what comes from files and nodes must not drive the terminal.
-    package static func printable(_ text: String) -> String {
-        text.unicodeScalars.reduce(into: "") { result, scalar in
-            switch scalar.properties.generalCategory {
-            case .control, .format, .lineSeparator, .paragraphSeparator:
-                result += "\\u{\(String(scalar.value, radix: 16))}"
-            case _: result.unicodeScalars.append(scalar)
-            }
-        }
-    }
-
     package static func write(_ text: String) { put(Array(text.utf8), STDOUT_FILENO) }
 
     /// What a program may read, as it is.

@@ -1,3 +1,5 @@
+import Posix
+
 /// Rows of text in aligned columns.
 package struct TextTable: Sendable {
     package enum Alignment: Sendable {
@@ -11,7 +13,7 @@ package struct TextTable: Sendable {
 
         /// Characters that could drive a terminal are made visible.
         package init(_ text: String, _ style: Terminal.Style = .plain) {
-            self.text = Terminal.printable(text)
+            self.text = printable(text)
             self.style = style
         }
     }

@@ -1,4 +1,5 @@
 import Gateway
+import Posix
 
 /// What `gwnode top` shows of one moment.
 package enum TopReport {
@@ -51,7 +52,7 @@ package enum TopReport {
         table.add(["ROUTE", "REQUESTS/S", "ERRORS/S", "MEAN"].map { TextTable.Cell($0, .faint) })
         for route in routes {
             table.add([
-                .init(Terminal.printable(route.name)), .init(figure(route.requestsPerSecond)),
+                .init(printable(route.name)), .init(figure(route.requestsPerSecond)),
                 .init(figure(route.errorsPerSecond), route.errorsPerSecond > 0 ? .bad : .plain),
                 .init(milliseconds(route.meanMilliseconds)),
             ])

@@ -1,3 +1,5 @@
+import Posix
+
 extension JSON5Parser {
     /// The next byte, nil at the end of the text.
     var peek: UInt8? { offset < bytes.count ? bytes[offset] : nil }

@@ -91,8 +91,8 @@ enum PathNormalizer {
         mutating func append(_ byte: UInt8) throws(ParseStop) {
             guard ByteSet.normalPath.contains(byte) else {
                 appendNormal(.percent)
-                appendNormal(hexadecimalDigit(byte >> 4))
-                return appendNormal(hexadecimalDigit(byte & 15))
+                appendNormal((byte >> 4).hexadecimalDigit)
+                return appendNormal((byte & 15).hexadecimalDigit)
             }
             if byte == .semicolon, dots(from: pieceStart) != .none { throw .fault(.invalidPath) }
             appendNormal(byte)
@@ -158,7 +158,5 @@ enum PathNormalizer {
             default: .none
             }
         }
-
-        private func hexadecimalDigit(_ value: UInt8) -> UInt8 { value < 10 ? 0x30 + value : 0x41 + value - 10 }
     }
 }

@@ -190,6 +190,9 @@ extension UInt8 {
     @inline(__always)
     var isWhitespace: Bool { self == .space || self == .horizontalTab }
 
+    /// The capital digit for a value below 16.
+    var hexadecimalDigit: UInt8 { self < 10 ? 0x30 + self : 0x41 + self - 10 }
+
     /// The value of a hexadecimal digit of either case.
     var hexadecimalValue: UInt8? {
         switch self {

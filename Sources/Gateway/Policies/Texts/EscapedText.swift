@@ -56,9 +56,7 @@ extension HeadOutput {
 
     private mutating func write(_ first: UInt8, hexadecimal byte: UInt8) {
         write(first)
-        writeDigit(byte >> 4)
-        writeDigit(byte & 15)
+        write((byte >> 4).hexadecimalDigit)
+        write((byte & 15).hexadecimalDigit)
     }
-
-    private mutating func writeDigit(_ value: UInt8) { write(value < 10 ? 0x30 + value : 0x41 + value - 10) }
 }

@@ -74,6 +74,7 @@ let package = Package(
         .executableTarget(
             name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Soak", swiftSettings: strict),
         .target(name: "AllocationCounter", path: "Tests/AllocationCounter"),
+        .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Waiting", swiftSettings: strict),
         .target(name: "Namespaces", dependencies: ["Posix"], path: "Tests/Namespaces", swiftSettings: strict),
         .target(
             name: "NameServer", dependencies: ["CLinux", "Posix"], path: "Tests/NameServer", swiftSettings: strict),
@@ -90,7 +91,7 @@ let package = Package(
         .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: test),
         .testTarget(
             name: "VirtualIPTests",
-            dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP"],
+            dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP", "Waiting"],
             swiftSettings: test),
         .testTarget(
             name: "GatewayTests",
@@ -106,10 +107,11 @@ let package = Package(
             name: "gwnodeTests", dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"],
             swiftSettings: test),
         .testTarget(
-            name: "ClusterTests", dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Posix", "gwnode"],
+            name: "ClusterTests",
+            dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Posix", "Waiting", "gwnode"],
             swiftSettings: test),
         .testTarget(
-            name: "NetworkTests", dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "VirtualIP"],
+            name: "NetworkTests", dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "VirtualIP", "Waiting"],
             exclude: ["random-faults"], swiftSettings: test),
     ]
 )

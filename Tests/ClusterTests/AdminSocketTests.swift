@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import Testing
+import Waiting
 
 extension ClusterTests {
     @Suite struct AdminSocketTests {

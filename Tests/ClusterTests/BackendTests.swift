@@ -1,5 +1,6 @@
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     @Suite struct BackendTests {

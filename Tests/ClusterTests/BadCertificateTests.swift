@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import TLS
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// A renewal has left a file that can not be used.

@@ -4,6 +4,7 @@ import Glibc
 import Posix
 import Synchronization
 import Testing
+import Waiting
 
 /// A backend of pages that expire after a second, but for those below /page/plain. It counts who asks, and can have them wait.
 private final class PageBackend: Sendable {

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     @Suite(SharedCluster()) struct ConfigurationTests {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Testing
+import Waiting
 
 extension ClusterTests {
     @Suite struct ConsumerTests {

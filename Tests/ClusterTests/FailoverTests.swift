@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension Tag {
     /// Starts real processes; needs the binary that `make build` makes.

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// Virtual addresses that a command moves: here a file beside the nodes says who has it, as a cloud would.

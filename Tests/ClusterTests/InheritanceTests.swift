@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// What whoever starts the program has left it.

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 /// Exit code of a node that was removed, as the documentation has it.
 private let removedCode: Int32 = 4

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 /// One thing that an operator gets wrong, and what gwnode has to say to it.
 private struct Mistake: Sendable, CustomStringConvertible {

@@ -3,6 +3,7 @@ import Glibc
 import NameServer
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// Backends that are known by a name, and a name server whose answers change.

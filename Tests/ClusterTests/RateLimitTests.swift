@@ -2,6 +2,7 @@ import Glibc
 import Posix
 import Synchronization
 import Testing
+import Waiting
 
 /// Asks again and again, and notes what a rate limit lets through.
 private final class LimitProbe: Sendable {

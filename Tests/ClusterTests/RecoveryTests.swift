@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// The days on which more than one node is lost.

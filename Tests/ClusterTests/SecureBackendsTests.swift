@@ -4,6 +4,7 @@ import Glibc
 import Posix
 import TLS
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// TLS to backends that are OpenSSL's own servers.

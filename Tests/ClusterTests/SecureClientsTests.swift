@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// Clients of the kind that operators have: OpenSSL's own.

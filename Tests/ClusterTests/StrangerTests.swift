@@ -4,6 +4,7 @@ import Glibc
 import Posix
 import TLS
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// Who has shown no certificate and no token, or is another user of the machine, takes nobody's place.

@@ -4,6 +4,7 @@ import Glibc
 import Posix
 import Synchronization
 import Testing
+import Waiting
 
 /// Asks with tokens again and again: good ones have to be accepted, forged ones not.
 private final class TokenProbe: Sendable {

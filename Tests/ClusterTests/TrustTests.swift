@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 extension ClusterTests {
     /// What the program must not believe, tried with OpenSSL's own client.

@@ -3,6 +3,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// One fault of the node that holds the address.
 private enum Fault: String, CaseIterable, CustomTestStringConvertible {

@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// Other programs of the holder's machine change its packet filter meanwhile: the kernel lets the renewal of the gate wait
 /// for them.

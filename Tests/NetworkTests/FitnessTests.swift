@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// The address is where clients are served.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))

@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// Connections of clients that outlive the gateway's process, because its guard has them.
 ///

@@ -3,6 +3,7 @@ import Namespaces
 import Posix
 import Synchronization
 import Testing
+import Waiting
 
 /// Moves the address on purpose while clients ask without a pause: not one request may fail.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))

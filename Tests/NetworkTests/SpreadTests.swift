@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// What happens to a node that holds one of several spread addresses.
 private enum SpreadFault: String, CaseIterable, Hashable {

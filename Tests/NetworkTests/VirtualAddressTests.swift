@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 @Suite(
     .serialized, .enabled(if: Namespace.obstacle == nil, Comment(rawValue: Namespace.obstacle ?? "")),

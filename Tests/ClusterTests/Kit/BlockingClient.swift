@@ -109,15 +109,3 @@ struct BlockingClient: ~Copyable {
         return try client.request("GET", path)
     }
 }
-
-/// Asks `condition` again and again until it gives an answer; nil after the deadline.
-func eventually<Answer>(
-    within limit: Nanoseconds = .seconds(20), every pauseMilliseconds: Int32 = 5, _ condition: () -> Answer?
-) -> Answer? {
-    let deadline = Instant.now() + limit
-    while true {
-        if let answer = condition() { return answer }
-        if Instant.now() > deadline { return nil }
-        _ = poll(nil, 0, pauseMilliseconds)
-    }
-}

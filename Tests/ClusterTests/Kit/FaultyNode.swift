@@ -1,6 +1,7 @@
 import Posix
 import Raft
 import Testing
+import Waiting
 
 /// Takes the place of a killed node, and tells the others what no sound node would.
 final class FaultyNode {

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Synchronization
+import Waiting
 
 /// A client that asks for one path again and again, a new connection each time, until it is stopped.
 final class LoadProbe: Sendable {

@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import Posix
 import Testing
+import Waiting
 
 /// A cluster of real `gwnode` processes on loopback, with sample backends, in a directory of its own.
 final class TestCluster {

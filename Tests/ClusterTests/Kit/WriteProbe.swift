@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Posix
 import Synchronization
+import Waiting
 
 /// An operator who changes a backend's mode again and again, at one node after the other, until he is stopped.
 final class WriteProbe: Sendable {

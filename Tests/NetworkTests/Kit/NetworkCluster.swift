@@ -3,6 +3,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import Waiting
 
 /// A cluster of real `gwnode` processes, each on a machine of its own, with a virtual address on real interfaces.
 final class NetworkCluster {
@@ -287,18 +288,6 @@ final class NetworkCluster {
         try #require(raw >= 0)
         let output = FileDescriptor(owning: raw)
         return try ChildProcess(path, arguments, output: output.raw)
-    }
-}
-
-/// The first answer of `condition`, asked again and again; nil when the time is over.
-func eventually<Answer>(
-    within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () -> Answer?
-) -> Answer? {
-    let deadline = Instant.now() + limit
-    while true {
-        if let answer = condition() { return answer }
-        if Instant.now() > deadline { return nil }
-        _ = poll(nil, 0, pauseMilliseconds)
     }
 }
 

@@ -1,6 +1,7 @@
 import Glibc
 import Posix
 import Synchronization
+import Waiting
 
 /// Clients that ask numbered requests of all kinds, each on one connection.
 final class NumberedLoad: Sendable {

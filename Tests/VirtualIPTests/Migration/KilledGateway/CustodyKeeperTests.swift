@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Testing
 import VirtualIP
+import Waiting
 
 /// What a guard makes of connections whose gateway was killed at any point. The test is the gateway, and its client.
 @Suite struct CustodyKeeperTests {
@@ -142,11 +143,6 @@ import VirtualIP
     }
 
     private func eventuallyHolds(_ condition: () -> Bool) -> Bool {
-        let deadline = Instant.now() + .seconds(20)
-        while !condition() {
-            if Instant.now() > deadline { return false }
-            usleep(500)
-        }
-        return true
+        eventually(every: 1) { condition() ? true : nil } == true
     }
 }

@@ -19,10 +19,10 @@ extension Schema {
             if nodes.count < allowed.lowerBound {
                 reader.report(at: node.offset, "found \(nodes.count) elements", "use at least \(allowed.lowerBound)")
             }
-            let elements = nodes.enumerated().map { index, node in
+            let elements: [Element] = nodes.enumerated().compactMap { index, node in
                 reader.inside(index: index) { element.read(node, &$0) }
             }
-            return elements.contains { $0 == nil } ? nil : elements.map { $0! }
+            return elements.count == nodes.count ? elements : nil
         }
     }
 

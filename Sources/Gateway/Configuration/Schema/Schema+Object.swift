@@ -87,7 +87,6 @@ struct FieldGroup<Value: Sendable>: Sendable {
         self.read = read
     }
 
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     init<each Part: Sendable>(
         _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) {
@@ -105,7 +104,6 @@ struct FieldGroup<Value: Sendable>: Sendable {
 
 extension Schema {
     /// An object with exactly these keys.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {
@@ -113,7 +111,6 @@ extension Schema {
     }
 
     /// An object with exactly the keys of these groups.
-    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         of groups: repeat FieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {

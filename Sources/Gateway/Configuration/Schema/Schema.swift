@@ -4,8 +4,8 @@ import Posix
 ///
 /// A schema never stops at the first problem: it reports to the reader and goes on, and gives nil at the end.
 ///
-/// What builds schemas is not specialized: a copy for each type of value would be a tenth of the module's code. Objects are
-/// the exception: they would look up a type for each key that they could have, which slows the reading of many routes.
+/// Most generic builders turn specialization off, because their copies would make up a tenth of the module's code.
+/// `object` and `FieldGroup` keep it. Without it they look up type metadata for every key, and large files load slowly.
 package struct Schema<Value: Sendable>: Sendable {
     package let shape: SchemaShape
     let read: @Sendable (JSON5Value, inout SchemaReader) -> Value?

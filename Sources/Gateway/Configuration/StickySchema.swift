@@ -22,14 +22,11 @@ extension Schema where Value == StickySessions? {
     ).map { $0 }.orShort(.boolean) { $0 ? StickySessions() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var secret: Field<String?> {
-        let text = Field<String?>.optional(
+        .optional(
             "secret", Schema<String>.secretText,
             "Key that hides backend addresses in the cookie. Changing it ends all sticky sessions. Default: the cluster "
-                + "generates one and keeps it.")
-        return Field(key: text.key, shape: text.shape) { node, reader in
-            if node == nil { reader.need(.second) }
-            return text.read(node, &reader)
-        }
+                + "generates one and keeps it."
+        ).optional(since: .second)
     }
 
     private static var cookie: Field<String> {

@@ -2,15 +2,10 @@ import Posix
 
 extension Field where Value == [Upstream] {
     static var upstreams: Field {
-        let list = Schema.array(of: .upstream, count: 0...GatewayConfiguration.Limit.upstreams)
-        let shape = FieldShape(
-            key: "upstreams", shape: list.shape, isRequired: false,
-            documentation: "Groups of backends that serve the same requests.")
-        return Field(key: shape.key, shape: shape) { node, reader in
-            if let node { return list.read(node, &reader) }
-            reader.need(.second)
-            return []
-        }.definingNames
+        .optional(
+            "upstreams", .array(of: .upstream, count: 0...GatewayConfiguration.Limit.upstreams), default: [],
+            "Groups of backends that serve the same requests."
+        ).optional(since: .second).definingNames
     }
 }
 

@@ -22,6 +22,20 @@ import Testing
         #expect(reading.need == LevelNeed(level: .second, what: key))
     }
 
+    @Test(
+        arguments: [
+            ("", "upstreams"),
+            (
+                "upstreams: [{ name: 'a', backends: [{ address: '10.0.0.1:80' }], sticky: {} }]",
+                "upstreams[0].sticky.secret"
+            ),
+        ])
+    func leavingOutAKeyThatWasRequiredNeedsItsLevel(text: String, key: String) throws {
+        let file = Array("{ listeners: [{ name: 'web', port: 80 }], routes: [], \(text) }".utf8)
+        let reading = try GatewayConfiguration.reading(file, file: "g", of: .new)
+        #expect(reading.need == LevelNeed(level: .second, what: key))
+    }
+
     @Test func whatReleasedProgramsReadNeedsNothing() throws {
         let reading = try GatewayConfiguration.reading(
             Self.text("clients: { limits: { headBytes: 16384 } }"), file: "g", of: .new)

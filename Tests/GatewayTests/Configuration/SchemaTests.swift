@@ -46,7 +46,8 @@ private func writtenDefaults(_ all: [(path: String, field: FieldShape)], at path
         let health = writtenDefaults(gateway, at: "\(upstream).health<\(type)>").replacing(
             "type: \"tcp\"", with: "type: '\(type)'")
         let explicit = file(
-            writtenDefaults(gateway, at: "") + ",", writtenDefaults(gateway, at: ".routes[]"),
+            writtenDefaults(gateway.filter { $0.path != ".upstreams" }, at: "") + ",",
+            writtenDefaults(gateway, at: ".routes[]"),
             "\(defaults), timeouts: {\(timeouts)}, ",
             writtenDefaults(gateway, at: "\(upstream).backends[]"), "health: {\(health)}")
         let plain = file("", "", "", "", "health: {type: '\(type)'}")

@@ -22,16 +22,17 @@ enum RouteActionSchema {
 
     static let group = {
         let group = FieldGroup(upstream, split, redirect, respond, make: action)
+        let keys = group.fields.map(\.key)
         return FieldGroup<RouteAction>(group.fields) { members, reader in
             let action = group.read(members, &reader)
-            let written = group.fields.map(\.key).filter { members[$0] != nil }
+            let written = keys.filter { members[$0] != nil }
             guard let key = written.last, written.count == 1 else {
                 reader.report(
                     at: written.last.flatMap { members[$0]?.offset } ?? members["path"]?.offset ?? 0,
                     written.isEmpty
                         ? "the route has no upstream, redirect or response"
                         : "has \(written.joined(separator: " and "))",
-                    "use one of \(group.fields.map(\.key).joined(separator: ", "))")
+                    "use one of \(keys.joined(separator: ", "))")
                 return nil
             }
             if key == redirect.key || key == respond.key { refuseKeysForBackends(members, &reader) }

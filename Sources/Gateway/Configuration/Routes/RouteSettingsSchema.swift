@@ -29,7 +29,7 @@ struct RouteSettings: Sendable {
     ) { (name: String, _: RouteSettings) in name }
 
     /// `routeDefaults`.
-    static let defaultsSchema = Schema.object(of: group) { (settings: RouteSettings) in settings }
+    static let defaultsSchema = Schema.object(of: group)
 
     /// Of one route.
     static let maximumPolicies = 16

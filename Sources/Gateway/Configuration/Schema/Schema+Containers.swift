@@ -19,8 +19,10 @@ extension Schema {
             if nodes.count < allowed.lowerBound {
                 reader.report(at: node.offset, "found \(nodes.count) elements", "use at least \(allowed.lowerBound)")
             }
-            let elements: [Element] = nodes.enumerated().compactMap { index, node in
-                reader.inside(index: index) { element.read(node, &$0) }
+            var elements: [Element] = []
+            elements.reserveCapacity(nodes.count)
+            for (index, node) in nodes.enumerated() {
+                if let value = reader.inside(index: index, { element.read(node, &$0) }) { elements.append(value) }
             }
             return elements.count == nodes.count ? elements : nil
         }

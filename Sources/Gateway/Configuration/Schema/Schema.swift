@@ -4,8 +4,7 @@ import Posix
 ///
 /// A schema never stops at the first problem: it reports to the reader and goes on, and gives nil at the end.
 ///
-/// Most generic builders turn specialization off, because their copies would make up a tenth of the module's code.
-/// `object` and `FieldGroup` keep it. Without it they look up type metadata for every key, and large files load slowly.
+/// Generic builders turn specialization off, because their copies would make up a tenth of the module's code.
 package struct Schema<Value: Sendable>: Sendable {
     package let shape: SchemaShape
     let read: @Sendable (JSON5Value, inout SchemaReader) -> Value?

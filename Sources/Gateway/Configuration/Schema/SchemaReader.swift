@@ -56,7 +56,10 @@ struct SchemaReader {
         return body(&self)
     }
 
-    mutating func enterArray() { arrays.insert(text(of: path)) }
+    /// References lead only into the arrays at the top of a file.
+    mutating func enterArray() {
+        if path.count == 1 { arrays.insert(text(of: path)) }
+    }
 
     /// The current place without the index in the innermost array, as `upstreams[].name`: the same for values that
     /// have to differ from each other.
@@ -121,7 +124,7 @@ struct SchemaReader {
         }
     }
 
-    /// Notes that `value` has to be defined at `target`, a place such as `upstreams[].name`.
+    /// Notes that `value` has to be defined at `target`, a place in an array at the top, such as `upstreams[].name`.
     mutating func refer(to value: String, in target: String, _ what: String, at offset: Int) {
         references.append(Reference(offset: offset, path: text(of: path), value: value, target: target, what: what))
     }

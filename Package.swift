@@ -97,7 +97,7 @@ let package = Package(
             name: "GatewayTests",
             dependencies: [
                 "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "Gateway", "Namespaces",
-                "NameServer", "Raft", "TLS", "Posix", "VirtualIP",
+                "NameServer", "Raft", "TLS", "Posix", "VirtualIP", "Waiting",
             ],
             swiftSettings: test,
             linkerSettings: [

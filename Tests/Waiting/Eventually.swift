@@ -3,12 +3,17 @@ import Posix
 
 /// The first answer of `condition`, asked again and again; nil when the time is over.
 package func eventually<Answer>(
-    within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () -> Answer?
-) -> Answer? {
+    within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () throws -> Answer?
+) rethrows -> Answer? {
     let deadline = Instant.now() + limit
     while true {
-        if let answer = condition() { return answer }
+        if let answer = try condition() { return answer }
         if Instant.now() > deadline { return nil }
         _ = poll(nil, 0, pauseMilliseconds)
     }
+}
+
+/// Whether `condition` comes to hold within twenty seconds.
+package func becomesTrue(every pauseMilliseconds: Int32 = 1, _ condition: () throws -> Bool) rethrows -> Bool {
+    try eventually(within: .seconds(20), every: pauseMilliseconds) { try condition() ? true : nil } ?? false
 }

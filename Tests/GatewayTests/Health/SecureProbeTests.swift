@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import TLS
 import Testing
+import Waiting
 
 /// Health checks of backends that have TLS, or should.
 @Suite struct SecureProbeTests {
@@ -15,10 +16,9 @@ import Testing
         defer { prober.stop() }
         prober.setTargets(targets)
         var verdicts: [SocketAddress: HealthVerdict] = [:]
-        let deadline = Instant.now() + .seconds(20)
-        while verdicts.count < targets.count, Instant.now() < deadline {
-            usleep(500)
+        _ = becomesTrue {
             for observation in results.drain() { verdicts[observation.backend.address] = observation.verdict }
+            return verdicts.count == targets.count
         }
         return verdicts
     }

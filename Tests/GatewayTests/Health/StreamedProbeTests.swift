@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import TLS
 import Testing
+import Waiting
 
 /// Health checks over HTTP/2.
 @Suite struct StreamedProbeTests {
@@ -20,12 +21,7 @@ import Testing
                 check: HealthCheck(probe: probe, interval: .seconds(10), timeout: .seconds(10)),
                 security: client.map { .tls($0) } ?? .plain, version: version)
         ])
-        let deadline = Instant.now() + .seconds(20)
-        while Instant.now() < deadline {
-            if let observation = results.drain().first { return observation.verdict }
-            usleep(500)
-        }
-        return nil
+        return eventually(every: 1) { results.drain().first?.verdict }
     }
 
     /// A server with a health service, as it answers this message or this status.

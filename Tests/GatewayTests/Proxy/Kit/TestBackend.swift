@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Synchronization
 import TLS
+import Waiting
 
 /// A backend on a port of its own, with a thread for each connection. It serves until `stop`, or to the end of the
 /// process: a test that only needs its address may let go of it, and an optimised build does so at the last use.
@@ -102,12 +103,7 @@ final class TestBackend: Sendable {
     func waitForRequests(_ count: Int) -> Bool { wait { $0.requests.count >= count } }
 
     private func wait(until condition: (State) -> Bool) -> Bool {
-        let deadline = Instant.now() + .seconds(20)
-        while Instant.now() < deadline {
-            if condition(state.withLock { $0 }) { return true }
-            usleep(500)
-        }
-        return false
+        becomesTrue { condition(state.withLock { $0 }) }
     }
 
     /// Refuses connections from now on.

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Synchronization
 import Testing
+import Waiting
 
 /// A worker pool in front of test backends.
 final class TestGateway {
@@ -120,22 +121,13 @@ final class TestGateway {
     }
 
     /// Waits until `condition` holds, at most twenty seconds.
-    func wait(_ condition: () -> Bool) -> Bool { look(everyMicroseconds: 500, until: condition) }
+    func wait(_ condition: () -> Bool) -> Bool { becomesTrue(condition) }
 
     /// The same for a condition that makes requests until time has changed their answer.
     func keepAsking(until condition: () throws -> Bool) throws {
-        guard try look(everyMicroseconds: 20_000, until: condition) else {
+        guard try becomesTrue(every: 20, condition) else {
             throw Wire.Failure.timedOut("the answer does not change")
         }
-    }
-
-    private func look(everyMicroseconds pause: UInt32, until condition: () throws -> Bool) rethrows -> Bool {
-        let deadline = Instant.now() + .seconds(20)
-        while Instant.now() < deadline {
-            if try condition() { return true }
-            usleep(pause)
-        }
-        return false
     }
 }
 

@@ -3,6 +3,7 @@ import Glibc
 import Posix
 import Raft
 import Testing
+import Waiting
 
 /// Routes that admit only so many requests.
 @Suite struct RateLimitFlowTests {
@@ -136,16 +137,15 @@ import Testing
 
         /// The next question of the gateway.
         func question() throws -> LimitQuestion {
-            let deadline = Instant.now() + .seconds(20)
-            while Instant.now() < deadline {
+            let question = eventually(every: 1) { () -> LimitQuestion? in
                 now = Instant.now()
                 for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
                 for case .send(.questions(let questions), _) in agent.turn(at: now) {
                     if let question = questions.first(where: { $0.waiting > 0 }) { return question }
                 }
-                usleep(500)
+                return nil
             }
-            throw SystemError("wait", "nobody asks", code: ETIMEDOUT)
+            return try #require(question, "nobody asks")
         }
 
         func answer(_ answer: LimitAnswer, _ pool: WorkerPool) {

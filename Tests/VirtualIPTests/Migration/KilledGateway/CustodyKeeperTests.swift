@@ -35,7 +35,7 @@ import Waiting
         rest(connection, at: 0, generation: 1)
         try send("the next one", connection)
         let server = connection.server.raw
-        #expect(eventuallyHolds { clinux_consumed_bytes(server) == 9 })
+        #expect(becomesTrue { clinux_consumed_bytes(server) == 9 })
         let left = keeper.sortOut([Self.own]).atRest
         #expect(left.count == 1)
         var bytes = [UInt8](repeating: 0, count: 100)
@@ -140,9 +140,5 @@ import Waiting
     private func isReset(_ connection: borrowing Connection) -> Bool {
         var byte: UInt8 = 0
         return recv(connection.client.raw, &byte, 1, 0) < 0 && errno == ECONNRESET
-    }
-
-    private func eventuallyHolds(_ condition: () -> Bool) -> Bool {
-        eventually(every: 1) { condition() ? true : nil } == true
     }
 }

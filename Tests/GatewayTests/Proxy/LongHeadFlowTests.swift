@@ -37,6 +37,21 @@ import Testing
         #expect(backend.connectionCount == 1)
     }
 
+    /// TLS hands on whole records. Two of these fit into what an engine holds, and the third one ends the head.
+    @Test func theLastRecordMayEndAHeadThatWasNeverCollected() throws {
+        let backend = try Self.echo()
+        let gateway = try TestGateway(
+            TestGateway.configuration([backend.address], clients: Self.clients()), secrets: TestSecrets())
+        let client = try gateway.connect()
+        let piece = String(repeating: "x", count: 16_000)
+        try client.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(piece)")
+        try client.send(piece)
+        try client.send("\(piece)\r\n\r\n")
+        let response = try client.message()
+        #expect(response.status == 200)
+        #expect(response["X-Ticket"]?.count == 3 * piece.count)
+    }
+
     @Test func theLongestHeadHasABodyAndAnotherRequestBehindIt() throws {
         let backend = try Self.echo()
         let gateway = try TestGateway([backend.address], clients: Self.clients())

@@ -14,7 +14,6 @@ extension Worker where E: ~Copyable {
         var held = client.pointee.longHead
         client.pointee.longHead = .none
         defer { keptRequests.giveBack(&held) }
-        growHeadBuffer(for: Int(held.count))
         client.pointee.parse = ParseProgress()
         readRequestHead(slot, client, held.writable)
     }
@@ -35,6 +34,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// The request that goes to the backend is as long, and some fields longer.
+    @inline(never)
     mutating func growHeadBuffer(for count: Int) {
         let needed = count + BufferPool.smallCapacity
         if headBuffer.count >= needed { return }

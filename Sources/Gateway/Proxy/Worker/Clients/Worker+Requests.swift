@@ -34,6 +34,8 @@ extension Worker where E: ~Copyable {
         case .complete(var head):
             client.pointee.parse = ParseProgress()
             if client.pointee.isStream { head.traits.version = .http2 }
+            // Not every long head was collected: a receive can bring more than an engine holds.
+            if head.byteCount > Scratch.unreadCapacity { growHeadBuffer(for: head.byteCount) }
             begin(head, slot, client, bytes)
         case .incomplete where bytes.count < Scratch.unreadCapacity:
             // The deadline counts from the first byte, or a client could keep a head open for ever.

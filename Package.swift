@@ -75,9 +75,11 @@ let package = Package(
             name: "soak", dependencies: ["Simulation", "Posix"], path: "Tests/Soak", swiftSettings: strict),
         .target(name: "AllocationCounter", path: "Tests/AllocationCounter"),
         .target(name: "Waiting", dependencies: ["Posix"], path: "Tests/Waiting", swiftSettings: strict),
+        .target(name: "Ports", dependencies: ["Posix"], path: "Tests/Ports", swiftSettings: strict),
         .target(name: "Namespaces", dependencies: ["Posix"], path: "Tests/Namespaces", swiftSettings: strict),
         .target(
-            name: "NameServer", dependencies: ["CLinux", "Posix"], path: "Tests/NameServer", swiftSettings: strict),
+            name: "NameServer", dependencies: ["CLinux", "Ports", "Posix"], path: "Tests/NameServer",
+            swiftSettings: strict),
         .executableTarget(
             name: "write-mutants", dependencies: ["Posix"], path: "Tests/Mutants", exclude: ["Hunt"],
             swiftSettings: strict),
@@ -86,7 +88,7 @@ let package = Package(
         .target(
             name: "FuzzTargets", dependencies: ["Raft", "Posix"], path: "Tests/Fuzz/Raft", swiftSettings: strict),
         .testTarget(
-            name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Posix"],
+            name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Ports", "Posix"],
             swiftSettings: test),
         .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: test),
         .testTarget(
@@ -97,21 +99,23 @@ let package = Package(
             name: "GatewayTests",
             dependencies: [
                 "AllocationCounter", "CCompression", "CLinux", "CNGHTTP2", "COpenSSL", "Gateway", "Namespaces",
-                "NameServer", "Raft", "TLS", "Posix", "VirtualIP", "Waiting",
+                "NameServer", "Raft", "TLS", "Ports", "Posix", "VirtualIP", "Waiting",
             ],
             swiftSettings: test,
             linkerSettings: [
                 .linkedLibrary(":libnghttp2.a"), .unsafeFlags(["-use-ld=lld"], .when(configuration: .release)),
             ]),
         .testTarget(
-            name: "gwnodeTests", dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Posix"],
+            name: "gwnodeTests",
+            dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
             swiftSettings: test),
         .testTarget(
             name: "ClusterTests",
-            dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Posix", "Waiting", "gwnode"],
+            dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode"],
             swiftSettings: test),
         .testTarget(
-            name: "NetworkTests", dependencies: ["CLinux", "Gateway", "Namespaces", "Posix", "VirtualIP", "Waiting"],
+            name: "NetworkTests",
+            dependencies: ["CLinux", "Gateway", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
             exclude: ["random-faults"], swiftSettings: test),
     ]
 )

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import TLS
 import Testing
@@ -15,7 +16,7 @@ extension ClusterTests {
 
             init() throws {
                 cluster = try TestCluster(nodes: 1, backends: 1)
-                port = freePorts(1)[0]
+                port = freePort()
                 for shop in ["good", "bad"] { try certify(shop) }
                 try apply()
                 #expect(eventually { serial("good") } != nil, "\(cluster.logs())")

@@ -1,6 +1,7 @@
 import CLinux
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import Synchronization
 import Testing
@@ -8,33 +9,22 @@ import Waiting
 
 /// A backend of pages that expire after a second, but for those below /page/plain. It counts who asks, and can have them wait.
 private final class PageBackend: Sendable {
-    let address: SocketAddress
-    private let listener: Int32
+    private let acceptor: Acceptor
     private let state = Mutex((requests: [String: Int](), isHeld: false))
 
-    /// Serves until `stop`, or to the end of the process.
     init() throws {
-        let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
-        address = Socket.localAddress(of: socket.raw)!
-        listener = socket.take()
-        _ = fcntl(listener, F_SETFL, 0)
-        _ = try Posix.Thread(name: "pages") { [self] in
-            pthread_detach(pthread_self())
-            while true {
-                let connection = accept(listener, nil, nil)
-                guard connection >= 0 else { return }
-                _ = try? Posix.Thread(name: "page") { [self] in
-                    pthread_detach(pthread_self())
-                    serve(connection)
-                    close(connection)
-                }
-            }
+        acceptor = try Acceptor()
+        try acceptor.serve { [self] connection in
+            serve(connection)
+            close(connection)
         }
     }
 
+    var address: SocketAddress { acceptor.address }
+
     func stop() {
         hold(false)
-        shutdown(listener, Int32(SHUT_RDWR))
+        acceptor.stop()
     }
 
     func requests(for path: String) -> Int { state.withLock { $0.requests[path] ?? 0 } }

@@ -1,4 +1,5 @@
 import Glibc
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -7,7 +8,7 @@ extension ClusterTests {
     /// What whoever starts the program has left it.
     @Suite struct InheritanceTests {
         @Test func closedDescriptorsAndIgnoredSignalsDoNotStay() throws {
-            let address = SocketAddress("127.0.0.1:\(freePorts(1)[0])")!
+            let address = freeAddress()
             let start = "trap '' CHLD USR1 HUP; exec \"$0\" demo-backend --listen \(address) --name a <&- 2>&-"
             let process = try ChildProcess("/bin/sh", ["-c", start, TestCluster.binary])
             defer {

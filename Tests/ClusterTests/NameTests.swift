@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import NameServer
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -15,7 +16,7 @@ extension ClusterTests {
             private var processes: [ChildProcess] = []
 
             init(_ count: Int) throws {
-                port = freePorts(1)[0]
+                port = freePort()
                 let net = "127.\(UInt8.random(in: 2...250)).\(UInt8.random(in: 1...250))"
                 addresses = (1...count).map { "\(net).\($0)" }
                 for (index, address) in addresses.enumerated() {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -17,9 +18,8 @@ extension ClusterTests {
                 var template = Array("/tmp/gwnode-test-XXXXXX".utf8CString)
                 try #require(mkdtemp(&template) != nil)
                 directory = template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
-                let addresses = freePorts(count + 1).map { SocketAddress("127.0.0.1:\($0)")! }
-                listen = addresses[0]
-                backends = Array(addresses.dropFirst())
+                listen = freeAddress()
+                backends = (0..<count).map { _ in freeAddress() }
             }
 
             deinit {

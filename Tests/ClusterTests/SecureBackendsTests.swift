@@ -1,6 +1,7 @@
 import CLinux
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import TLS
 import Testing
@@ -15,7 +16,7 @@ extension ClusterTests {
             private let process: ChildProcess
 
             init(_ pair: TLSServerSettings.KeyPair, in directory: String) throws {
-                let port = freePorts(1)[0]
+                let port = freePort()
                 self.port = port
                 let page = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok"
                 try replaceFile("\(directory)/page", with: Array(page.utf8))

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -10,7 +11,7 @@ extension ClusterTests {
         /// A cluster whose nodes serve HTTPS, and the port of that.
         private func cluster() throws -> (TestCluster, port: UInt16) {
             let cluster = try TestCluster()
-            let ports = freePorts(4)
+            let ports = (0..<4).map { _ in freePort() }
             let secrets = cluster.directory
             let made = try shell(
                 cluster,

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -16,7 +17,7 @@ extension ClusterTests {
 
         /// Two listeners whose names begin alike, for clients of the same authority.
         private func listen(_ cluster: TestCluster) throws -> (optional: UInt16, required: UInt16) {
-            let (folder, ports) = (cluster.directory, freePorts(2))
+            let (folder, ports) = (cluster.directory, [freePort(), freePort()])
             try shell(
                 cluster,
                 """

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Ports
 import Posix
 import Synchronization
 
@@ -11,26 +12,15 @@ package final class NameServer: Sendable {
     private let wake: WakeEvent
     private let thread = Mutex<Thread?>(nil)
 
-    /// `address`: where an earlier one was; nil for a free port.
-    package init(_ zone: Zone = Zone(), at address: SocketAddress? = nil) throws {
+    package init(_ zone: Zone = Zone(), at address: SocketAddress = freeAddress()) throws {
+        self.address = address
         self.zone = Mutex(zone)
         wake = try WakeEvent()
-        let (stream, datagrams) = try Self.listen(on: address ?? SocketAddress("127.0.0.1:0")!)
-        self.address = Socket.localAddress(of: stream)!
+        let stream = try Socket.listen(on: address).take()
+        let datagrams = socket(AF_INET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+        guard address.withSockaddr({ bind(datagrams, $0, $1) }) == 0 else { throw SystemError("bind", "\(address)") }
         let started = try Thread(name: "name-server") { [self] in serve(stream, datagrams) }
         thread.withLock { $0 = started }
-    }
-
-    /// The same port of TCP and UDP; of those that are drawn, one may be taken.
-    private static func listen(on address: SocketAddress) throws -> (stream: Int32, datagrams: Int32) {
-        let datagrams = socket(AF_INET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        for _ in 0..<100 {
-            let stream = try Socket.listen(on: address)
-            let place = Socket.localAddress(of: stream.raw)!
-            if place.withSockaddr({ bind(datagrams, $0, $1) }) == 0 { return (stream.take(), datagrams) }
-        }
-        close(datagrams)
-        throw SystemError("bind", "\(address)")
     }
 
     package func change(_ body: (inout Zone) -> Void) { zone.withLock { body(&$0) } }

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Ports
 import Posix
 import Synchronization
 
@@ -21,9 +22,8 @@ final class ScriptedBackend: Sendable {
     /// Acts on a request; false when its connection is to end.
     private typealias Script = @Sendable (_ request: String, _ connection: Int32) -> Bool
 
-    let address: SocketAddress
     private let script: Script
-    private let listener: Int32
+    private let acceptor: Acceptor
     private let count = Atomic<Int>(0)
     /// Connections that fill the queue of a backend that accepts none.
     private let fillers: [Int32]
@@ -36,35 +36,24 @@ final class ScriptedBackend: Sendable {
         try self.init(accepts: true) { Self.send(answer($0), $1) }
     }
 
-    /// Serves until `stop`, or to the end of the process.
     private init(accepts: Bool, _ script: @escaping Script) throws {
         self.script = script
-        let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: accepts ? 4096 : 0)
-        let address = Socket.localAddress(of: socket.raw)!
-        self.address = address
-        listener = socket.take()
-        fillers = try accepts ? [] : (0..<4).map { _ in try Socket.startConnecting(to: address).take() }
+        let acceptor = try Acceptor(backlog: accepts ? 4096 : 0)
+        self.acceptor = acceptor
+        fillers = try accepts ? [] : (0..<4).map { _ in try Socket.startConnecting(to: acceptor.address).take() }
         guard accepts else { return }
-        _ = fcntl(listener, F_SETFL, 0)
-        _ = try Thread(name: "backend") { [self] in
-            pthread_detach(pthread_self())
-            while true {
-                let connection = accept(listener, nil, nil)
-                guard connection >= 0 else { return }
-                _ = try? Thread(name: "backend") { [self] in
-                    pthread_detach(pthread_self())
-                    serve(connection)
-                    close(connection)
-                }
-            }
+        try acceptor.serve { [self] connection in
+            serve(connection)
+            close(connection)
         }
     }
 
+    var address: SocketAddress { acceptor.address }
     var requests: Int { count.load(ordering: .relaxed) }
 
     /// Refuses connections from now on.
     func stop() {
-        shutdown(listener, Int32(SHUT_RDWR))
+        acceptor.stop()
         for filler in fillers { close(filler) }
     }
 

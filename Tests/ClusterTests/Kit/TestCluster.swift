@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import Ports
 import Posix
 import Testing
 import Waiting
@@ -15,9 +16,9 @@ final class TestCluster {
 
     struct Node {
         var id: Int
-        var proxy: SocketAddress
-        var admin: SocketAddress
-        var raft: SocketAddress
+        var proxy = freeAddress()
+        var admin = freeAddress()
+        var raft = freeAddress()
         var process: ChildProcess?
     }
 
@@ -45,16 +46,12 @@ final class TestCluster {
         nodes count: Int = 3, backends backendCount: Int = 3, timing: Timing = .cautious, more: String = ""
     ) throws {
         self.timing = timing
-        let ports = freePorts(count * 3 + backendCount + 1)
         directory = try TestCluster.makeDirectory()
         // A virtual address of its own in 127.0.0.0/8 keeps two test runs on one machine apart.
         let host = "127.\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254))"
-        virtualAddress = SocketAddress("\(host):\(ports[0])")!
-        func local(_ index: Int) -> SocketAddress { SocketAddress("127.0.0.1:\(ports[index])")! }
-        nodes = (0..<count).map {
-            Node(id: $0 + 1, proxy: local(1 + 3 * $0), admin: local(2 + 3 * $0), raft: local(3 + 3 * $0))
-        }
-        backends = (0..<backendCount).map { Backend(name: "b\($0 + 1)", address: local(1 + 3 * count + $0)) }
+        virtualAddress = SocketAddress("\(host):\(freePort())")!
+        nodes = (0..<count).map { Node(id: $0 + 1) }
+        backends = (0..<backendCount).map { Backend(name: "b\($0 + 1)", address: freeAddress()) }
         try writeConfiguration(more)
         for index in backends.indices { try startBackend(index) }
         for node in nodes { try start(node.id) }
@@ -95,8 +92,7 @@ final class TestCluster {
     /// Makes room for one more node, whose file is still to be written.
     func prepareNode(_ id: Int) throws {
         try #require(id == nodes.count + 1)
-        let addresses = freePorts(3).map { SocketAddress("127.0.0.1:\($0)")! }
-        nodes.append(Node(id: id, proxy: addresses[0], admin: addresses[1], raft: addresses[2]))
+        nodes.append(Node(id: id))
     }
 
     /// How node `id` ended by itself; nil when it does not.

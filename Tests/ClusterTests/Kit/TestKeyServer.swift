@@ -1,6 +1,7 @@
 import CLinux
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Synchronization
 import TLS
@@ -25,26 +26,19 @@ final class TestKeyServer: Sendable {
         var requests: [Instant] = []
     }
 
-    let address: SocketAddress
-    private let listener: Int32
+    private let acceptor: Acceptor
     private let state = Mutex(State())
 
     init() throws {
-        let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 64)
-        address = Socket.localAddress(of: socket.raw)!
-        listener = socket.take()
-        _ = fcntl(listener, F_SETFL, 0)
+        acceptor = try Acceptor()
         try rotate()
-        _ = try Thread(name: "issuer") { [self] in
-            pthread_detach(pthread_self())
-            while true {
-                let connection = accept(listener, nil, nil)
-                guard connection >= 0 else { return }
-                answer(connection)
-                close(connection)
-            }
+        try acceptor.serve { [self] connection in
+            answer(connection)
+            close(connection)
         }
     }
+
+    var address: SocketAddress { acceptor.address }
 
     /// Whether anybody asks is said by when they did.
     var requests: [Instant] { state.withLock { $0.requests } }
@@ -75,7 +69,7 @@ final class TestKeyServer: Sendable {
     }
 
     /// Refuses connections from now on.
-    func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
+    func stop() { acceptor.stop() }
 
     private func answer(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)

@@ -1,5 +1,6 @@
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Raft
 import Synchronization
@@ -12,7 +13,7 @@ import Testing
 
     init() throws {
         server = try AdminServer(
-            .tcp(HostPort(host: "127.0.0.1", port: 0)),
+            .tcp(HostPort(freeAddress())),
             handler: AdminHandler(services: node.services, names: ["gw1.example.org"]))
     }
 

@@ -5,42 +5,12 @@ import Posix
 import Synchronization
 import Testing
 
-/// A backend that answers each connection with a fixed text, or accepts and stays silent.
-private final class FakeBackend: @unchecked Sendable {
-    let address: SocketAddress
-    private let listener: Int32
-    private let thread: Thread
-
-    /// nil: accepts and never answers.
-    init(answer: String?) throws {
-        let loopback = SocketAddress("127.0.0.1:0")!
-        let descriptor = try Socket.listen(on: loopback).take()
-        listener = descriptor
-        address = Socket.localAddress(of: descriptor)!
-        thread = try Thread(name: "backend", stackBytes: 256 << 10) {
-            var held: [Int32] = []
-            while true {
-                var ready = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-                _ = poll(&ready, 1, -1)
-                let connection = accept(descriptor, nil, nil)
-                if connection < 0 && errno == EAGAIN { continue }
-                if connection < 0 { break }
-                held.append(connection)
-                guard let answer else { continue }
-                var buffer = [UInt8](repeating: 0, count: 4096)
-                _ = recv(connection, &buffer, buffer.count, 0)
-                _ = send(connection, answer, answer.utf8.count, Int32(MSG_NOSIGNAL))
-                shutdown(connection, Int32(SHUT_WR))
-            }
-            for connection in held { close(connection) }
-        }
-    }
-
-    /// From now on connections are refused.
-    func stop() {
-        shutdown(listener, Int32(SHUT_RDWR))
-        thread.join()
-        close(listener)
+/// Answers the one request of each connection with `answer`; with nil it accepts and stays silent.
+private func makeBackend(answer: String?) throws -> TestBackend {
+    try TestBackend { wire, _ in
+        guard let answer else { return _ = try wire.rest() }
+        _ = try wire.message()
+        try wire.send(answer)
     }
 }
 
@@ -88,7 +58,7 @@ private func target(
         ("", .down, "closed without a response"),
     ])
     func httpBackendIsJudgedByItsStatus(answer: String, status: HealthStatus, reason: String) throws {
-        let backend = try FakeBackend(answer: answer)
+        let backend = try makeBackend(answer: answer)
         defer { backend.stop() }
         let observations = try Observations()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
@@ -120,8 +90,8 @@ private func target(
     }
 
     @Test func silentBackendTimesOutAndOthersAreNotHeldUp() throws {
-        let silent = try FakeBackend(answer: nil)
-        let lively = try FakeBackend(answer: "HTTP/1.1 204 No Content\r\n\r\n")
+        let silent = try makeBackend(answer: nil)
+        let lively = try makeBackend(answer: "HTTP/1.1 204 No Content\r\n\r\n")
         defer {
             silent.stop()
             lively.stop()
@@ -139,7 +109,7 @@ private func target(
     }
 
     @Test func backendThatDiesIsDownAndTCPNeedsOnlyAConnection() throws {
-        let backend = try FakeBackend(answer: nil)
+        let backend = try makeBackend(answer: nil)
         let observations = try Observations()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
@@ -152,8 +122,8 @@ private func target(
     }
 
     @Test func targetsAreReplacedWhileRunning() throws {
-        let first = try FakeBackend(answer: nil)
-        let second = try FakeBackend(answer: nil)
+        let first = try makeBackend(answer: nil)
+        let second = try makeBackend(answer: nil)
         defer {
             first.stop()
             second.stop()

@@ -1,27 +1,11 @@
-import CLinux
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Testing
 
 /// What clients see of a service none of whose backends can be reached, through a real worker.
 @Suite struct OutageFlowTests {
-    /// A port of which nobody can take hold, and on which nobody listens yet.
-    private final class ReservedPort {
-        let address: SocketAddress
-        private let descriptor: Int32
-
-        init() throws {
-            let reserved = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-            try Socket.set(reserved, SOL_SOCKET, SO_REUSEADDR, 1)
-            guard TestBackend.anyPort.withSockaddr({ bind(reserved, $0, $1) }) == 0 else { throw SystemError("bind") }
-            descriptor = reserved
-            address = Socket.localAddress(of: reserved)!
-        }
-
-        deinit { close(descriptor) }
-    }
-
     /// Requests wait for as long as the test may last.
     private func configuration(
         _ backends: [SocketAddress], retries: Int = 2, limits: LoadLimits = .standard
@@ -36,8 +20,8 @@ import Testing
 
     @Test(arguments: [(Wire.get, 2, 1), (Wire.get, 0, 1), (OutageFlowTests.post, 0, 1), (OutageFlowTests.post, 2, 3)])
     func aRequestWaitsUntilItsBackendIsBack(request: String, retries: Int, backends: Int) throws {
-        let ports = try (0..<backends).map { _ in try ReservedPort() }
-        let configuration = configuration(ports.map(\.address), retries: retries)
+        let places = (0..<backends).map { _ in freeAddress() }
+        let configuration = configuration(places, retries: retries)
         let gateway = try TestGateway(configuration)
         let clients = try (0..<20).map { _ in try gateway.connect() }
         for client in clients { try client.send(request) }
@@ -45,12 +29,12 @@ import Testing
         #expect(gateway.wait { gateway.measures.waiting >= clients.count - 1 })
         let queue = gateway.registry.queue(of: configuration.upstreams[0])
         #expect(queue?.upstream == "main" && queue?.isUpstreamFull == false)
-        let backend = try TestBackend(named: "back", at: ports[0].address)
+        let backend = try TestBackend(named: "back", at: places[0])
         for client in clients { #expect(try client.message().text == "back") }
         #expect(backend.requests.count == clients.count)
         #expect(gateway.measures.waiting == 0)
         #expect(try gateway.connect().get().text == "back")
-        #expect(gateway.wait { gateway.activeRequests(ports[0].address) == 0 })
+        #expect(gateway.wait { gateway.activeRequests(places[0]) == 0 })
     }
 
     @Test func aRequestThatADyingBackendDroppedGoesToItAgain() throws {
@@ -75,14 +59,14 @@ import Testing
     }
 
     @Test func whenTheOutageIsOldRequestsFailAtOnce() throws {
-        let port = try ReservedPort()
-        let gateway = try TestGateway(configuration([port.address]))
-        let key = BackendKey(upstream: "main", address: port.address)
+        let place = freeAddress()
+        let gateway = try TestGateway(configuration([place]))
+        let key = BackendKey(upstream: "main", address: place)
         gateway.registry.runtime(key)?.counters.pointee.noteUnreachable(at: .now() - Outage.beginning)
         let client = try gateway.connect()
         for _ in 0..<5 { #expect([502, 503].contains(try client.get().status)) }
         #expect(gateway.measures.waitedTooLong == 0)
-        let backend = try TestBackend(named: "back", at: port.address)
+        let backend = try TestBackend(named: "back", at: place)
         #expect(gateway.wait { (try? client.get().text) == "back" }, "one in a hundred milliseconds tries")
         for _ in 0..<5 { #expect(try client.get().text == "back") }
         #expect(backend.requests.count == 6)
@@ -90,26 +74,26 @@ import Testing
 
     /// None of them is known to be down, so that one request meets them all.
     @Test func aRequestOutlivesMoreDeadBackendsThanItRemembers() throws {
-        let ports = try (0..<40).map { _ in try ReservedPort() }
-        let gateway = try TestGateway(configuration(ports.map(\.address)))
+        let places = (0..<40).map { _ in freeAddress() }
+        let gateway = try TestGateway(configuration(places))
         let client = try gateway.connect()
         try client.send(Wire.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
-        let backend = try TestBackend(named: "back", at: ports[30].address)
+        let backend = try TestBackend(named: "back", at: places[30])
         #expect(try client.message().text == "back")
         #expect(backend.requests.count == 1)
     }
 
     @Test func theLineIsBounded() throws {
-        let port = try ReservedPort()
-        let gateway = try TestGateway(configuration([port.address], limits: LoadLimits(queue: 1)))
+        let place = freeAddress()
+        let gateway = try TestGateway(configuration([place], limits: LoadLimits(queue: 1)))
         let waiting = try gateway.connect()
         try waiting.send(Wire.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         let refused = try (0..<8).map { _ in try gateway.connect() }
         for client in refused { try client.send(Wire.get) }
         #expect(gateway.wait { gateway.measures.refused >= 7 }, "one may come while the first one tries")
-        let backend = try TestBackend(named: "back", at: port.address)
+        let backend = try TestBackend(named: "back", at: place)
         #expect(try waiting.message().text == "back")
         #expect(refused.count { (try? $0.message().status) == 503 } >= 7)
         #expect(backend.requests.count <= 2)
@@ -119,13 +103,13 @@ import Testing
     func limitsHoldWhenABackendIsBack(limits: LoadLimits) throws {
         var limits = limits
         limits.queueTimeout = .seconds(60)
-        let port = try ReservedPort()
-        let gateway = try TestGateway(configuration([port.address], limits: limits))
+        let place = freeAddress()
+        let gateway = try TestGateway(configuration([place], limits: limits))
         let clients = try (0..<10).map { _ in try gateway.connect() }
         for client in clients { try client.send(Wire.get) }
         #expect(gateway.wait { gateway.measures.waiting >= clients.count - 1 })
         let meter = Meter()
-        let backend = try TestBackend(at: port.address) { _ in
+        let backend = try TestBackend(at: place) { _ in
             meter.enter()
             usleep(500)
             meter.leave()
@@ -136,8 +120,8 @@ import Testing
     }
 
     @Test func whoWaitsGoesWhereTheTableInForceSendsIt() throws {
-        let (old, new) = (try ReservedPort(), try TestBackend(named: "new"))
-        let gateway = try TestGateway(configuration([old.address]))
+        let (old, new) = (freeAddress(), try TestBackend(named: "new"))
+        let gateway = try TestGateway(configuration([old]))
         let client = try gateway.connect()
         try client.send(Wire.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
@@ -164,21 +148,21 @@ import Testing
     }
 
     @Test func aBackendThatWasTakenOutIsNotTried() throws {
-        let port = try ReservedPort()
-        let gateway = try TestGateway(configuration([port.address]))
+        let place = freeAddress()
+        let gateway = try TestGateway(configuration([place]))
         let client = try gateway.connect()
         try client.send(Wire.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
-        gateway.publish(configuration([port.address])) { _ in false }
+        gateway.publish(configuration([place])) { _ in false }
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
-        let backend = try TestBackend(named: "disabled", at: port.address)
+        let backend = try TestBackend(named: "disabled", at: place)
         #expect(try client.message().status == 502)
         #expect(backend.connectionCount == 0)
     }
 
     @Test func whoHasWaitedInVainIsToldWhy() throws {
-        let port = try ReservedPort()
-        var configuration = configuration([port.address])
+        let place = freeAddress()
+        var configuration = configuration([place])
         configuration.upstreams[0].retry.waitForBackend = .milliseconds(50)
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()

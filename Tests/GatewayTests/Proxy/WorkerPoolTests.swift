@@ -1,5 +1,6 @@
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Testing
 
@@ -7,7 +8,9 @@ import Testing
 @Suite struct WorkerPoolTests {
     @Test func removedListenerRefusesAtOnceAndItsIdleConnectionsClose() throws {
         let backend = try TestBackend(named: "one")
-        let gateway = try TestGateway([backend.address], options: ProxyOptions(workers: 2, limits: TestGateway.limits))
+        let gateway = try TestGateway(
+            TestGateway.configuration([backend.address]), options: ProxyOptions(workers: 2, limits: TestGateway.limits),
+            at: freeAddress())
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
         gateway.pool.removeListener(gateway.listener)
@@ -21,7 +24,7 @@ import Testing
 
     @Test func listenerThatFinishesServesWhatWaited() throws {
         let backend = try TestBackend(named: "one")
-        let gateway = try TestGateway([backend.address])
+        let gateway = try TestGateway(TestGateway.configuration([backend.address]), at: freeAddress())
         let clients = try (0..<20).map { _ in try gateway.connect() }
         gateway.pool.removeListener(gateway.listener, acceptsWaiting: true)
         for client in clients { #expect(try client.get().text == "one") }

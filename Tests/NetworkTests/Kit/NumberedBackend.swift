@@ -1,4 +1,5 @@
 import Glibc
+import Ports
 import Posix
 import Synchronization
 import Testing
@@ -13,33 +14,14 @@ final class NumberedBackend: Sendable {
     }
 
     private let state = Mutex(State())
-    private let listener: Int32
+    private let acceptor: Acceptor
 
-    /// Serves until `stop`.
     init() throws {
-        listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        try Socket.set(listener, SOL_SOCKET, SO_REUSEADDR, 1)
-        // The network may be made later.
-        try Socket.set(listener, Int32(IPPROTO_IP), IP_FREEBIND, 1)
-        try #require(NetworkCluster.numberedBackend.withSockaddr { bind(listener, $0, $1) } == 0)
-        try #require(listen(listener, 4096) == 0)
-        let thread = try Posix.Thread(name: "backend", stackBytes: 256 << 10) { [self] in
-            while true {
-                let raw = accept(listener, nil, nil)
-                if raw < 0 {
-                    close(listener)
-                    return
-                }
-                let server = try? Posix.Thread(name: "server", stackBytes: 256 << 10) { [self] in
-                    serve(BlockingConnection(FileDescriptor(owning: raw)))
-                }
-                server?.detach()
-            }
-        }
-        thread.detach()
+        acceptor = try Acceptor(at: NetworkCluster.numberedBackend, options: .addressMayComeLater)
+        try acceptor.serve { [self] in serve(BlockingConnection(FileDescriptor(owning: $0))) }
     }
 
-    func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
+    func stop() { acceptor.stop() }
 
     /// What should not have happened.
     var problems: [String] { state.withLock { $0.problems } }

@@ -1,3 +1,4 @@
+import Ports
 import Posix
 import Raft
 import Synchronization
@@ -107,7 +108,7 @@ final class TestCluster {
 
     func makeOptions(_ id: NodeID) -> RaftNodeOptions {
         var result = RaftNodeOptions(
-            cluster: "test", id: id, listen: addresses[id] ?? SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: 0),
+            cluster: "test", id: id, listen: addresses[id] ?? freeAddress(),
             dataDirectory: "\(directory.path)/\(id)", founding: Membership(voters: members), peers: [])
         result.timing = .cautious
         options(&result)

@@ -1,5 +1,6 @@
 import CLinux
 import Glibc
+import Ports
 import Posix
 import Raft
 import TLS
@@ -19,12 +20,12 @@ struct TransportTests {
             _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerRegistry = PeerRegistry(),
             certificate: NodeCertificate? = nil, starts: StartHistory = StartHistory(),
             memory: PeerMemory = PeerMemory(),
-            at address: SocketAddress = SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: 0)
+            at address: SocketAddress = freeAddress()
         ) throws {
             self.id = NodeID(id)
             poller = try SharedPoller()
             let listener = try Socket.listen(on: address)
-            self.address = try #require(Socket.localAddress(of: listener.raw))
+            self.address = address
             transport = try Transport(
                 local: .init(
                     cluster: ClusterTitle(cluster), id: NodeID(id), incarnation: incarnation ?? id, starts: starts),

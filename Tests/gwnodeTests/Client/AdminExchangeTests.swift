@@ -1,6 +1,7 @@
 import CLinux
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Testing
 import gwnode
@@ -65,11 +66,8 @@ private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
         #expect(throws: AdminExchangeError.noAnswer(reason)) { try AdminExchange.run(call, at: .tcp(server.address)) }
     }
 
-    /// The port is bound, so nobody else gets it, but nobody listens.
     @Test func refusedConnectionWasNotSent() throws {
-        let bound = FileDescriptor(owning: socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0))
-        try #require(SocketAddress("127.0.0.1:0")!.withSockaddr { bind(bound.raw, $0, $1) } == 0)
-        let address = HostPort(Socket.localAddress(of: bound.raw)!)
+        let address = HostPort(freeAddress())
         #expect(throws: AdminExchangeError.notSent("Connection refused")) {
             try AdminExchange.run(call, at: .tcp(address))
         }

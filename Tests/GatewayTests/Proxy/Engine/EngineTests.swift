@@ -1,6 +1,7 @@
 import CLinux
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Testing
 import VirtualIP
@@ -193,12 +194,7 @@ import VirtualIP
 
     @Test(arguments: engines) func refusedConnectIsReported(_ engine: EngineChoice) throws {
         guard let bench = EngineBench.make(engine) else { return }
-        let address: SocketAddress
-        do {
-            let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
-            address = Socket.localAddress(of: listener.raw)!
-        }
-        try bench.connect(Slot(0), to: address)
+        try bench.connect(Slot(0), to: freeAddress())
         #expect(try bench.await() == .failed(Slot(0), ECONNREFUSED))
     }
 

@@ -1,20 +1,14 @@
-import CLinux
-import Glibc
+import Ports
 import Posix
 import Synchronization
 import TLS
 import Waiting
 
-/// A backend on a port of its own, with a thread for each connection. It serves until `stop`, or to the end of the
-/// process: a test that only needs its address may let go of it, and an optimised build does so at the last use.
+/// A backend on a port of its own, with a thread for each connection.
 final class TestBackend: Sendable {
-    let address: SocketAddress
-    private let listener: Int32
-    private let state: Mutex<State>
-
+    private let acceptor: Acceptor
+    private let state = Mutex(State())
     private let server: TLSServer?
-
-    static let anyPort = SocketAddress("127.0.0.1:0")!
 
     private struct State {
         var connections = 0
@@ -27,28 +21,17 @@ final class TestBackend: Sendable {
 
     /// Serves each connection with `serve`, and closes it when that returns or throws. With `server` over TLS.
     init(
-        at place: SocketAddress = TestBackend.anyPort, secured server: TLSServer? = nil,
+        at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
         _ serve: @escaping @Sendable (Wire, TestBackend) throws -> Void
     ) throws {
-        let socket = try Socket.listen(on: place)
+        acceptor = try Acceptor(at: place)
         self.server = server
-        address = Socket.localAddress(of: socket.raw)!
-        listener = socket.take()
-        _ = fcntl(listener, F_SETFL, 0)
-        state = Mutex(State())
-        _ = try Thread(name: "backend") { [self] in
-            pthread_detach(pthread_self())
-            while true {
-                let connection = accept(listener, nil, nil)
-                guard connection >= 0 else { return }
-                run(connection, serve)
-            }
-        }
+        try acceptor.serve { [self] in run(Wire($0), serve) }
     }
 
     /// Answers each request of a connection with what `answer` returns.
     convenience init(
-        at place: SocketAddress = TestBackend.anyPort, secured server: TLSServer? = nil,
+        at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
         answering answer: @escaping @Sendable (Wire.Message) -> String
     ) throws {
         try self.init(at: place, secured: server) { wire, backend in
@@ -62,7 +45,7 @@ final class TestBackend: Sendable {
 
     /// Answers 200 with `name` as body.
     convenience init(
-        named name: String, at place: SocketAddress = TestBackend.anyPort, secured server: TLSServer? = nil
+        named name: String, at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil
     ) throws {
         try self.init(
             at: place, secured: server,
@@ -71,23 +54,21 @@ final class TestBackend: Sendable {
             })
     }
 
-    private func run(_ connection: Int32, _ serve: @escaping @Sendable (Wire, TestBackend) throws -> Void) {
+    private func run(_ wire: Wire, _ serve: (Wire, TestBackend) throws -> Void) {
         state.withLock { $0.connections += 1 }
-        _ = try? Thread(name: "backend") { [self] in
-            pthread_detach(pthread_self())
-            let wire = Wire(connection)
-            guard let server else { return (try? serve(wire, self)) ?? () }
+        if let server {
             guard let end = try? SecureEnd(serving: server), (try? wire.secure(end)) != nil else { return }
             state.withLock { state in
                 if end.isResumed { state.resumed += 1 }
                 state.subjects.append(end.peerSubject)
             }
-            try? serve(wire, self)
         }
+        try? serve(wire, self)
     }
 
     func record(_ request: Wire.Message) { state.withLock { $0.requests.append(request) } }
 
+    var address: SocketAddress { acceptor.address }
     var requests: [Wire.Message] { state.withLock { $0.requests } }
     var connectionCount: Int { state.withLock { $0.connections } }
     var resumedCount: Int { state.withLock { $0.resumed } }
@@ -107,7 +88,5 @@ final class TestBackend: Sendable {
     }
 
     /// Refuses connections from now on.
-    func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
-
-    deinit { close(listener) }
+    func stop() { acceptor.stop() }
 }

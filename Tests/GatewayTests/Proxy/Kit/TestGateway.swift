@@ -29,7 +29,8 @@ final class TestGateway {
     init(
         _ configuration: GatewayConfiguration, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
         secrets: TestSecrets? = TestSecrets.forAll, securities: BackendSecurities = .none,
-        listener name: String = "", takesHTTP2: Bool = false, isUsable: (BackendKey) -> Bool = { _ in true }
+        listener name: String = "", at place: SocketAddress = SocketAddress("127.0.0.1:0")!, takesHTTP2: Bool = false,
+        isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
         self.secrets = secrets
         registry = RuntimeRegistry(firstStep: 0, workers: options.workers)
@@ -39,14 +40,14 @@ final class TestGateway {
         pool = try WorkerPool(options, table: table)
         if let secrets {
             var plan = ListenerSettingsPlan()
-            plan.set(try secrets.settings(), port: 0)
+            plan.set(try secrets.settings(), port: place.port)
             pool.setSettings(plan)
         } else if takesHTTP2 || !name.isEmpty {
             var plan = ListenerSettingsPlan()
-            plan.set(ListenerSettings(name: name, takesHTTP2: takesHTTP2), port: 0)
+            plan.set(ListenerSettings(name: name, takesHTTP2: takesHTTP2), port: place.port)
             pool.setSettings(plan)
         }
-        (listener, address) = try pool.addListener(SocketAddress("127.0.0.1:0")!)
+        (listener, address) = try pool.addListener(place)
     }
 
     deinit { pool.stop() }

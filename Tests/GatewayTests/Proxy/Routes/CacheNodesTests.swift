@@ -1,6 +1,7 @@
 import CLinux
 import Gateway
 import Glibc
+import Ports
 import Posix
 import Raft
 import Synchronization
@@ -11,35 +12,28 @@ import Testing
 @Suite struct CacheNodesTests {
     /// The port by which others reach a node. It does what Raft does with connections that are not for consensus.
     private final class Door: Sendable {
-        let address: SocketAddress
-        private let listener: Int32
+        private let acceptor: Acceptor
         private let isOpen: Mutex<Bool>
 
         init(to pool: WorkerPool, isOpen: Bool) throws {
-            let socket = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
-            address = Socket.localAddress(of: socket.raw)!
-            listener = socket.take()
-            _ = fcntl(listener, F_SETFL, 0)
+            acceptor = try Acceptor()
             self.isOpen = Mutex(isOpen)
-            _ = try Thread(name: "door") { [self] in
-                pthread_detach(pthread_self())
-                while true {
-                    let connection = accept(listener, nil, nil)
-                    guard connection >= 0 else { return }
-                    while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
-                    var greeting = [UInt8](repeating: 0, count: VisitorGreeting.byteCount)
-                    _ = recv(connection, &greeting, greeting.count, Int32(MSG_WAITALL))
-                    _ = fcntl(connection, F_SETFL, O_NONBLOCK)
-                    pool.serveNode(on: connection, listener: VisitorGreeting.word(in: greeting) ?? 0)
-                }
+            try acceptor.serve { [self] connection in
+                while !self.isOpen.withLock({ $0 }) { _ = poll(nil, 0, 1) }
+                var greeting = [UInt8](repeating: 0, count: VisitorGreeting.byteCount)
+                _ = recv(connection, &greeting, greeting.count, Int32(MSG_WAITALL))
+                _ = fcntl(connection, F_SETFL, O_NONBLOCK)
+                pool.serveNode(on: connection, listener: VisitorGreeting.word(in: greeting) ?? 0)
             }
         }
+
+        var address: SocketAddress { acceptor.address }
 
         func open() { isOpen.withLock { $0 = true } }
 
         func close() {
             open()
-            shutdown(listener, Int32(SHUT_RDWR))
+            acceptor.stop()
         }
     }
 

@@ -48,7 +48,7 @@ import Testing
         let authority = secrets.authorityFile
         plan.set(try secrets.settings { $0.clientCertificates = .init(authority: authority, mode: .optional) }, port: 0)
         gateway.pool.setSettings(plan)
-        let (_, address) = try gateway.pool.addListener(TestBackend.anyPort)
+        let (_, address) = try gateway.pool.addListener(SocketAddress("127.0.0.1:0")!)
         for certificate in ["client", nil, "client", nil] {
             let client = try Wire(to: address)
             try client.secure(SecureEnd(secrets.client(certificate: certificate)))

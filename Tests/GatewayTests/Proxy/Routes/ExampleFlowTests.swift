@@ -31,14 +31,12 @@ import Testing
     init() throws {
         var text = try ExampleFlowTests.text()
         var backends: [String: TestBackend] = [:]
-        // An address of their own, or another test's backend could get the port of one that has stopped.
-        let place = SocketAddress("127.3.\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254)):0")!
         for address in [
             "10.0.0.5:8080", "10.0.0.6:8080", "10.0.0.7:8080", "10.0.0.8:8080", "10.0.0.9:8080", "10.0.0.11:3000",
             "10.0.0.4:8080", "10.0.0.3:8080",
         ] {
             let answer = "HTTP/1.1 200 OK\r\nServer: test\r\nContent-Length: \(address.utf8.count)\r\n\r\n\(address)"
-            let backend = try TestBackend(at: place, answering: { _ in answer })
+            let backend = try TestBackend(answering: { _ in answer })
             text = text.replacing("\"\(address)\"", with: "\"\(backend.address)\"")
             backends[address] = backend
         }

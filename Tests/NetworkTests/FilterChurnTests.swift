@@ -10,7 +10,7 @@ import Waiting
 struct FilterChurnTests {
     /// With timing that no busy machine upsets: the address must not be given up for any other reason.
     @Test func theHolderStaysTheHolder() throws {
-        let cluster = try NetworkCluster(timing: "wan")
+        let cluster = try NetworkCluster(timing: .wan)
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         let holder = try cluster.holder()
@@ -23,7 +23,7 @@ struct FilterChurnTests {
 
     /// With the shortest lease there is the renewals may come too late. What counts is that there never are two.
     @Test func failoversMeanwhileHaveOneOwner() throws {
-        let cluster = try NetworkCluster(timing: "fast")
+        let cluster = try NetworkCluster(timing: .fast)
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         let churns = try cluster.network.nodes.map { try cluster.churnFilters(of: $0, times: 1000) }

@@ -9,7 +9,7 @@ import Waiting
 struct FitnessTests {
     /// The holder is well otherwise, and leads: with this timing the address moves for no other reason.
     @Test func aHolderThatCanNotOpenAPortHandsTheAddressOver() throws {
-        let cluster = try NetworkCluster(timing: PlannedMoveTests.timing)
+        let cluster = try NetworkCluster(timing: .wan)
         let former = try cluster.holder()
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }

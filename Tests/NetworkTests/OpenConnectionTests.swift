@@ -20,7 +20,7 @@ struct OpenConnectionTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
-            timing: PlannedMoveTests.timing, moveTimeout: "20s", addresses: Self.addresses.map(\.ip.description),
+            timing: .wan, moveTimeout: "20s", addresses: Self.addresses.map(\.ip.description),
             hasNumberedBackend: true)
         var clients = try IdleClients(Self.connections, to: Self.addresses)
         try #require(clients.ask() == [], "\(cluster.logs())")
@@ -37,7 +37,7 @@ struct OpenConnectionTests {
     @Test func oneFromAPortThatWasUsedBeforeGoesOnOrEnds() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try NetworkCluster(timing: PlannedMoveTests.timing, hasNumberedBackend: true)
+        let cluster = try NetworkCluster(timing: .wan, hasNumberedBackend: true)
         var holder = try cluster.holder()
         let others = cluster.network.nodes.filter { $0 != holder }
         var port: UInt16?
@@ -87,7 +87,7 @@ struct OpenConnectionTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
-            timing: PlannedMoveTests.timing, moveTimeout: "100ms", addresses: Self.addresses.map(\.ip.description),
+            timing: .wan, moveTimeout: "100ms", addresses: Self.addresses.map(\.ip.description),
             hasNumberedBackend: true)
         var clients = try (0..<20).map { client in
             try #require(RestingClient(to: Self.addresses[client % Self.addresses.count], number: UInt32(client)))
@@ -113,7 +113,7 @@ struct OpenConnectionTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
-            timing: PlannedMoveTests.timing, moveTimeout: "20s", addresses: Self.addresses.map(\.ip.description),
+            timing: .wan, moveTimeout: "20s", addresses: Self.addresses.map(\.ip.description),
             hasNumberedBackend: true)
         let load = try NumberedLoad(clients: Self.clients, to: Self.addresses)
         var moves: [NumberedLoad.Timing] = []

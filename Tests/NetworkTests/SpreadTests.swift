@@ -25,7 +25,7 @@ struct SpreadTests {
     private static let rounds = getenv("GWNODE_SPREAD_ROUNDS").flatMap { Int(String(cString: $0)) }
 
     @Test func noAddressHasTwoOwnersWhoeverFails() throws {
-        let cluster = try NetworkCluster(timing: "lan", addresses: Self.addresses, isSpread: true)
+        let cluster = try NetworkCluster(timing: .lan, addresses: Self.addresses, isSpread: true)
         let observers = try Self.addresses.map { try Observer(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
         let faults = Self.rounds.map { Array(repeating: SpreadFault.allCases, count: $0).flatMap(\.self) }
@@ -55,7 +55,7 @@ struct SpreadTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster(
-            timing: PlannedMoveTests.timing, moveTimeout: "20s", addresses: Self.addresses, isSpread: true,
+            timing: .wan, moveTimeout: "20s", addresses: Self.addresses, isSpread: true,
             hasNumberedBackend: true)
         let services = Self.addresses.map { SocketAddress("\($0):8080")! }
         // Those that begin at the first leader go along when it lends their addresses for the first time.

@@ -31,7 +31,7 @@ struct VirtualAddressTests {
 
     /// With timing that no busy machine upsets: the address must not move for any other reason.
     @Test func cutCableMovesTheAddressAndMendingDoesNotMoveItBack() throws {
-        let cluster = try NetworkCluster(timing: "wan")
+        let cluster = try NetworkCluster(timing: .wan)
         let former = try cluster.holder()
         try cluster.network.cut(former)
         let next = try cluster.holder(otherThan: former)

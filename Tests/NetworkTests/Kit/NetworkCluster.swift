@@ -15,12 +15,16 @@ final class NetworkCluster {
     static let numberedBackend = SocketAddress("\(VirtualNetwork.client):9002")!
     private static let backend = "\(VirtualNetwork.client):9001"
 
+    /// The profile of the nodes' `timing`. A busy machine does not lose the lease of `wan`: it is for tests that allow no
+    /// move of the address but their own, for such a move ends connections.
+    enum Timing: String { case fast, lan, cautious, wan }
+
     /// Nil when the tests were not told which binary to test.
     static let binary = getenv("GWNODE_BINARY").map { String(cString: $0) }
 
     let network: VirtualNetwork
     private let directory: String
-    private let timing: String
+    private let timing: Timing
     private let moveTimeout: String
     private let movesConnections: Bool
     private let addresses: [String]
@@ -31,7 +35,7 @@ final class NetworkCluster {
     /// Starts a backend and all nodes, and waits until the virtual address is served.
     /// `addresses` are the virtual ones.
     init(
-        nodes count: Int = 3, timing: String = "cautious", moveTimeout: String = "2s", movesConnections: Bool = true,
+        nodes count: Int = 3, timing: Timing = .cautious, moveTimeout: String = "2s", movesConnections: Bool = true,
         addresses: [String] = [virtualAddress], isSpread: Bool = false, hasNumberedBackend: Bool = false
     ) throws {
         self.addresses = addresses

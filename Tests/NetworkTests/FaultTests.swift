@@ -78,6 +78,23 @@ struct FaultTests {
         }
     }
 
+    /// The change never gets into the leader's log, so that only the follower can know.
+    @Test func aFollowerWhoseChangeIsTooLargeForThePathNamesTheMTU() throws {
+        let cluster = try NetworkCluster(timing: .wan)
+        let leader = try cluster.holder()
+        let follower = leader % 3 + 1
+        try cluster.waitUntilWell(follower)
+        try cluster.network.lose(.largePackets, to: leader)
+        let change = try cluster.beginLargeChange(at: follower)
+        defer {
+            change.signal(SIGKILL)
+            _ = change.wait()
+        }
+        let complaint = "node \(leader) receives small packets but not large ones"
+        let isSaid = eventually(every: 100) { cluster.status(of: follower)?.contains(complaint) == true ? true : nil }
+        #expect(isSaid == true, "\(cluster.logs())")
+    }
+
     /// Returns what mends it.
     private func cause(_ fault: Fault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
         let network = cluster.network

@@ -46,6 +46,7 @@ struct HostDeathTests {
         for client in clients.indices { #expect(clients[client].ask(.small) == .answered, "\(cluster.logs())") }
         try cluster.network.mend(former)
         for node in cluster.network.nodes { try cluster.waitUntilWell(node) }
+        #expect(!cluster.logs().contains("small packets"), "a pulled cable loses packets of all sizes")
         try waitUntilKnown(clients.count, by: next, cluster)
         // It could not reach the backends either, and has to find that they are there again.
         let own = try #require(SocketAddress("\(VirtualNetwork.address(of: former)):8080"))

@@ -8,7 +8,7 @@ final class Link {
     private let isNumeric: Bool
     var control = Dialer()
     var bulk = Dialer()
-    var lastReceived: Instant?
+    var packets = PacketLossWatch()
     var framesDropped: UInt64 = 0
     /// The newest info was not sent yet.
     var owesInfo = false
@@ -18,8 +18,6 @@ final class Link {
     var refusalHere: String?
     /// When the control lane was opened last.
     var openedAt = Instant.zero
-    /// When the bulk lane was given up, because what was sent was not acknowledged.
-    var stalledAt = Instant.zero
 
     init(address: String) {
         self.address = address
@@ -40,7 +38,7 @@ final class Link {
 
     /// The peer said something.
     func heard(at now: Instant) {
-        lastReceived = now
+        packets.heard(at: now)
         if refusalHere != nil { refusalHere = nil }
     }
 
@@ -51,13 +49,6 @@ final class Link {
     }
 
     private static let probation = Nanoseconds.seconds(1)
-
-    /// Small messages arrive there, and large ones did not lately.
-    func losesLargePackets(at now: Instant) -> Bool {
-        control.openToken != nil && openedAt + Transport.userTimeout < stalledAt && now < stalledAt + Self.memory
-    }
-
-    private static let memory = Nanoseconds.seconds(30)
 
     subscript(lane: Message.Lane) -> Dialer {
         get { lane == .control ? control : bulk }

@@ -61,7 +61,7 @@ extension Transport {
 
     func lose(_ connection: Connection, _ error: SystemError, at now: Instant) {
         if case .dialed(let peer, .bulk) = connection.purpose, connection.phase == .open, error.code == ETIMEDOUT {
-            links[peer]?.stalledAt = now
+            links[peer]?.packets.timedOut(at: now)
         }
         lose(connection, error.description, at: now)
     }

@@ -265,9 +265,9 @@ package final class Transport {
             let link = links[id]!
             return PeerState(
                 id: id, address: link.address, resolved: link.resolved,
-                isConnected: link.control.openToken != nil, lastReceived: link.lastReceived,
+                isConnected: link.control.openToken != nil, lastReceived: link.packets.lastHeard,
                 framesDropped: link.framesDropped, refusal: link.refusalHere ?? link.refusalThere,
-                losesLargePackets: link.losesLargePackets(at: now))
+                losesLargePackets: link.packets.losesLargePackets(at: now))
         }
     }
 

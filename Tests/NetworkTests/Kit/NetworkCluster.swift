@@ -151,6 +151,12 @@ final class NetworkCluster {
         try order(["config", "apply", "\(directory)/ports.json5"], at: node)
     }
 
+    /// Applies a configuration that fills several packets.
+    func beginLargeChange(at node: Int) throws -> ChildProcess {
+        try write("large.json5", "// \(String(repeating: "x", count: 8000))\n" + gatewayFile(hasNumberedBackend: false))
+        return try beginOrder(["config", "apply", "\(directory)/large.json5"], at: node)
+    }
+
     /// What a node says about itself and the others, as `gwnode status --format json`; nil while it does not.
     func status(of node: Int) -> String? {
         let entry = VirtualNetwork.entry(to: node)

@@ -56,6 +56,8 @@ final class VirtualNetwork {
         case raftIn = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"
         /// Nothing arrives at the node at all.
         case everythingIn = "drop"
+        /// As behind a switch with a smaller MTU.
+        case largePackets = "meta length > 1400 drop"
         case someOfEverything = "numgen random mod 100 < 20 drop"
     }
 

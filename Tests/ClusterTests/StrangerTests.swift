@@ -1,5 +1,6 @@
 import CLinux
 import FoundationEssentials
+import Gateway
 import Glibc
 import Posix
 import TLS

@@ -18,7 +18,7 @@ struct HostDeathTests {
     @Test func idleOnesGoOnAtAnotherMachine() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try Self.without.flatMap { missing in
             try Self.connect(Self.connections / Self.without.count, without: missing)
         }
@@ -38,7 +38,7 @@ struct HostDeathTests {
     @Test func whatWentOnElsewhereComesBackToAMachineThatLives() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try Self.connect(40, without: nil)
         let former = try holderThatIsKnownToServe(clients.count, cluster)
         try cluster.network.cut(former)
@@ -66,7 +66,7 @@ struct HostDeathTests {
     @Test func noRequestIsCarriedOutTwice() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try Self.connect(40, without: nil)
         let former = try holderThatIsKnownToServe(clients.count, cluster)
         try cluster.network.loseWhatIsSent(by: former, from: Self.addresses)
@@ -85,7 +85,7 @@ struct HostDeathTests {
     @Test func whoWaitsForAnAnswerIsToldThatNoneComes() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try Self.connect(20, without: nil)
         let former = try holderThatIsKnownToServe(clients.count, cluster)
         Self.orderInVain(&clients, backend)
@@ -101,7 +101,7 @@ struct HostDeathTests {
     @Test func whoDidNotHearOfTheEndIsToldByTheHolderAfterTheNext() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try Self.connect(20, without: nil)
         let former = try holderThatIsKnownToServe(clients.count, cluster)
         Self.orderInVain(&clients, backend)
@@ -126,10 +126,6 @@ struct HostDeathTests {
         print(Summary(outcomes, clients.map(\.waited)))
         #expect(outcomes.allSatisfy { $0 == .ended }, "\(cluster.logs())")
         #expect(backend.problems == [])
-    }
-
-    private static func cluster() throws -> NetworkCluster {
-        try NetworkCluster(timing: .wan, addresses: addresses.map(\.ip.description), hasNumberedBackend: true)
     }
 
     /// All orders are carried out, and none is answered.

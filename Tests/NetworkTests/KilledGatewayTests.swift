@@ -18,7 +18,7 @@ struct KilledGatewayTests {
     @Test func idleOnesGoOnAtTheNextHolder() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         var clients = try IdleClients(Self.connections, to: Self.addresses, IdleClients.Dialect.allCases)
         for round in 1...2 {
             try #require(clients.ask() == [], "\(cluster.logs())")
@@ -45,7 +45,7 @@ struct KilledGatewayTests {
     @Test func idleOnesGoOnWithTheGatewayThatIsStartedAgain() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster(nodes: 1)
+        let cluster = try NetworkCluster.forLastingConnections(nodes: 1)
         var clients = try IdleClients(Self.connections, to: Self.addresses)
         try #require(clients.ask() == [], "\(cluster.logs())")
         try waitUntilGuarded(Self.connections, by: 1, cluster)
@@ -60,7 +60,7 @@ struct KilledGatewayTests {
     @Test func requestsUnderWayAreReset() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         let begun = try #require(BlockingConnection(to: NetworkCluster.service))
         let half = try #require(BlockingConnection(to: NetworkCluster.service))
         let former = try cluster.holder()
@@ -87,7 +87,7 @@ struct KilledGatewayTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         backend.isSilent = true
-        let cluster = try Self.cluster(nodes: nodes)
+        let cluster = try NetworkCluster.forLastingConnections(nodes: nodes)
         let former = try cluster.holder()
         var clients = try (0..<70).map { client in
             try #require(RestingClient(to: Self.addresses[client % 2], number: UInt32(client)))
@@ -113,7 +113,7 @@ struct KilledGatewayTests {
     @Test func busyOnesEndOrGoOnAndNothingIsMixedUp() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
-        let cluster = try Self.cluster()
+        let cluster = try NetworkCluster.forLastingConnections()
         let load = try NumberedLoad(clients: 12, to: Self.addresses, mayEnd: true)
         var former = try cluster.holder()
         for _ in 0..<Self.kills where load.problems.isEmpty {
@@ -129,11 +129,6 @@ struct KilledGatewayTests {
         load.stop()
         #expect(load.problems == [], "\(cluster.logs())")
         #expect(backend.problems == [])
-    }
-
-    private static func cluster(nodes: Int = 3) throws -> NetworkCluster {
-        try NetworkCluster(
-            nodes: nodes, timing: .wan, addresses: addresses.map(\.ip.description), hasNumberedBackend: true)
     }
 
     private func waitUntilGuarded(_ count: Int, by node: Int, _ cluster: NetworkCluster) throws {

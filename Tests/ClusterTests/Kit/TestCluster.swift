@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Gateway
 import Glibc
 import Ports
 import Posix
@@ -28,12 +29,10 @@ final class TestCluster {
         var process: ChildProcess?
     }
 
-    /// The profile of the nodes' `timing`: with `cautious` a busy machine seldom elects needlessly. `wan` is for tests
-    /// that no election may disturb, and takes two seconds more to begin.
-    enum Timing: String { case lan, cautious, wan }
-
     let directory: String
-    let timing: Timing
+    /// With `cautious` a busy machine seldom elects needlessly. `wan` is for tests that no election may disturb, and takes
+    /// two seconds more to begin.
+    let timing: TimingProfile
     let virtualAddress: SocketAddress
     private(set) var nodes: [Node]
     private(set) var backends: [Backend]
@@ -43,7 +42,7 @@ final class TestCluster {
     /// Starts the backends and all nodes, and waits until the virtual address is served. `more` are further members of all node
     /// files.
     init(
-        nodes count: Int = 3, backends backendCount: Int = 3, timing: Timing = .cautious, more: String = ""
+        nodes count: Int = 3, backends backendCount: Int = 3, timing: TimingProfile = .cautious, more: String = ""
     ) throws {
         self.timing = timing
         directory = try TestCluster.makeDirectory()
@@ -313,7 +312,7 @@ final class TestCluster {
               peers: [\(list)],
               join: \(join),
               virtualAddress: \(virtualAddress),
-              timing: "\(timing)",
+              timing: "\(timing.rawValue)",
               workers: 2,
               engine: "\(id % 2 == 0 ? "epoll" : "auto")",
               gatewayFile: "gateway.json5",

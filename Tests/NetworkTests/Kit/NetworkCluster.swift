@@ -1,4 +1,5 @@
 import FoundationEssentials
+import Gateway
 import Glibc
 import Namespaces
 import Posix
@@ -15,16 +16,12 @@ final class NetworkCluster {
     static let numberedBackend = SocketAddress("\(VirtualNetwork.client):9002")!
     private static let backend = "\(VirtualNetwork.client):9001"
 
-    /// The profile of the nodes' `timing`. A busy machine does not lose the lease of `wan`: it is for tests that allow no
-    /// move of the address but their own, for such a move ends connections.
-    enum Timing: String { case fast, lan, cautious, wan }
-
     /// Nil when the tests were not told which binary to test.
     static let binary = getenv("GWNODE_BINARY").map { String(cString: $0) }
 
     let network: VirtualNetwork
     private let directory: String
-    private let timing: Timing
+    private let timing: TimingProfile
     private let moveTimeout: String
     private let movesConnections: Bool
     private let addresses: [String]
@@ -33,9 +30,11 @@ final class NetworkCluster {
     private var backend: ChildProcess?
 
     /// Starts a backend and all nodes, and waits until the virtual address is served.
-    /// `addresses` are the virtual ones.
+    /// `addresses` are the virtual ones. A busy machine does not lose the lease of `wan`: that timing is for tests that
+    /// allow no move of an address but their own.
     init(
-        nodes count: Int = 3, timing: Timing = .cautious, moveTimeout: String = "2s", movesConnections: Bool = true,
+        nodes count: Int = 3, timing: TimingProfile = .cautious, moveTimeout: String = "2s",
+        movesConnections: Bool = true,
         addresses: [String] = [virtualAddress], isSpread: Bool = false, hasNumberedBackend: Bool = false
     ) throws {
         self.addresses = addresses
@@ -53,6 +52,12 @@ final class NetworkCluster {
         for node in network.nodes { try start(node) }
         let first = try holder()
         if hasNumberedBackend { try waitUntilNumberedBackendIsUp(at: first) }
+    }
+
+    /// For connections that are to outlive their gateway, on both virtual addresses. A move that nobody planned ends them.
+    static func forLastingConnections(nodes: Int = 3) throws -> NetworkCluster {
+        try NetworkCluster(
+            nodes: nodes, timing: .wan, addresses: [service, service6].map(\.ip.description), hasNumberedBackend: true)
     }
 
     deinit {
@@ -283,7 +288,7 @@ final class NetworkCluster {
             {
               cluster: "network-test", node: { id: \(node), name: "gw\(node)" }, dataDirectory: "gw\(node)",
               admin: "127.0.0.1:8091", peers: [\(peers.joined(separator: ", "))], gatewayFile: "gateway.json5",
-              virtualAddress: { provider: "netlink", interface: "eth0" }, timing: "\(timing)", workers: 1,
+              virtualAddress: { provider: "netlink", interface: "eth0" }, timing: "\(timing.rawValue)", workers: 1,
               moveTimeout: "\(moveTimeout)", moveConnections: \(movesConnections),
             }
             """

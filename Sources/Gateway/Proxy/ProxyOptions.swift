@@ -1,4 +1,5 @@
 import Posix
+import Raft
 import TLS
 import VirtualIP
 
@@ -135,5 +136,12 @@ package struct ProxyPauses: Sendable {
         self.silence = silence
         self.lull = lull
         self.visitor = visitor
+    }
+
+    /// Nodes that need a long lease are busy or far apart. They would always miss the standard time of an owner, and then
+    /// each would ask the backend.
+    package init(amongNodesWith timing: Timing) {
+        self.init()
+        owner = max(owner, timing.lease / 2)
     }
 }

@@ -20,6 +20,7 @@ extension ProxyOptions {
         }
         self.init(
             workers: workers, limits: ProxyLimits(limits, workers: workers),
+            pauses: ProxyPauses(amongNodesWith: Timing(configuration.timing)),
             engine: try StartFailure.wrap { () throws(SystemError) in try configuration.engine.resolved() },
             accessLog: configuration.accessLog, custody: continuity.custody, sharing: continuity.sharing,
             limiter: limiter, cache: AnswerStore(limit: configuration.limits.cacheBytes))

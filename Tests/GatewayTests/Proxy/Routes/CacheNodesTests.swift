@@ -296,6 +296,12 @@ import Testing
         #expect(two.statistics.requests == 0)
     }
 
+    /// A first question takes three round trips: TCP, TLS and the question itself.
+    @Test func aDistantOwnerHasTimeForAFirstQuestion() {
+        #expect(ProxyPauses(amongNodesWith: .wan).owner > .milliseconds(3 * 150))
+        #expect(ProxyPauses(amongNodesWith: .fast).owner == ProxyPauses().owner)
+    }
+
     // Whoever connects to the port of a node.
 
     @Test func whoIsNoNodeGetsNothing() throws {

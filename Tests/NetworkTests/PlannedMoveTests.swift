@@ -19,14 +19,14 @@ struct PlannedMoveTests {
         let load = try Load(threads: 4) { { get(NetworkCluster.service, within: .seconds(20)) } }
         for move in Move.allCases {
             let former = try cluster.holder()
-            #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+            try load.waitForAnswers()
             switch move {
             case .transfer: try cluster.transfer(from: former)
             case .drain: try cluster.order(["node", "drain", "gw\(former)"], at: former)
             case .terminate: cluster.signal(SIGTERM, former)
             }
             _ = try cluster.holder(otherThan: former)
-            #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+            try load.waitForAnswers()
             switch move {
             case .transfer: break
             case .drain: try cluster.order(["node", "undrain", "gw\(former)"], at: former)
@@ -64,11 +64,11 @@ struct PlannedMoveTests {
         }
         var former = try cluster.holder()
         for _ in 0..<5 {
-            #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+            try load.waitForAnswers()
             try cluster.transfer(from: former)
             former = try cluster.holder(otherThan: former)
         }
-        #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
+        try load.waitForAnswers()
         load.stop()
         #expect(load.failures == 0, "\(cluster.logs())")
     }
@@ -116,8 +116,11 @@ private final class Load: Sendable {
 
     var failures: Int { failed.load(ordering: .relaxed) }
 
-    /// Whether some were answered since this was last asked.
-    func isAnsweredAgain() -> Bool { answered.exchange(0, ordering: .relaxed) > 10 }
+    /// Waits until some more were answered.
+    func waitForAnswers() throws {
+        let wanted = answered.load(ordering: .relaxed) + 10
+        try #require(eventually { answered.load(ordering: .relaxed) > wanted ? true : nil } == true)
+    }
 
     func stop() {
         isStopping.store(true, ordering: .relaxed)

@@ -46,4 +46,22 @@ package enum Namespace {
             "unshare", options + ["--", executable, "--testing-library", "swift-testing", "--filter", filter],
             environment: ["\(variable)=\(privilege.rawValue)"])
     }
+
+    /// Runs `body` with this thread in the network of that file.
+    package static func inNetwork<Result>(at path: String, _ body: () throws -> Result) throws -> Result {
+        func network(at path: String) throws(SystemError) -> FileDescriptor {
+            let raw = open(path, O_RDONLY | O_CLOEXEC)
+            guard raw >= 0 else { throw SystemError("open \(path)") }
+            return FileDescriptor(owning: raw)
+        }
+        let own = try network(at: "/proc/thread-self/ns/net")
+        let other = try network(at: path)
+        guard setns(other.raw, 0) == 0 else { throw SystemError("enter \(path)") }
+        defer { precondition(setns(own.raw, 0) == 0, "a thread can go back to its network") }
+        return try body()
+    }
+
+    /// Swift's Glibc module lacks it.
+    private static let setns = unsafeBitCast(
+        dlsym(dlopen(nil, RTLD_NOW), "setns"), to: (@convention(c) (Int32, Int32) -> Int32).self)
 }

@@ -2,6 +2,7 @@ import Glibc
 import Namespaces
 import Posix
 import Testing
+import VirtualIP
 
 /// A switch with the test's own machine and one machine for each node on it, each in a network namespace.
 final class VirtualNetwork {
@@ -101,9 +102,16 @@ final class VirtualNetwork {
         return words[label + 1].split(separator: ":").compactMap { UInt8($0, radix: 16) }
     }
 
-    /// Whether a node's machine has `address` on its interface.
+    /// Whether a node's machine has `address` on its interface. Tests ask this so often that they start no program for it.
     func holds(_ node: Int, _ address: String) throws -> Bool {
-        try Self.on(node, "address", "show", "dev", "eth0").contains(" \(address)/\(address.contains(":") ? 128 : 32) ")
+        let ip = try #require(IPAddress(address))
+        return try Namespace.inNetwork(at: "/run/netns/gw\(node)") {
+            let interface = if_nametoindex("eth0")
+            var netlink = try NetlinkSocket()
+            return try netlink.addresses().contains {
+                $0.address == ip && $0.interface == interface && $0.prefixLength == (ip.isIPv4 ? 32 : 128)
+            }
+        }
     }
 
     func holders(of address: String) throws -> [Int] { try nodes.filter { try holds($0, address) } }

@@ -7,7 +7,7 @@ struct Mutant {
     var file: String
     var original: String
     var mutated: String
-    /// Where the hunt begins: for a bug that takes hundreds of seeds, one that found it. Should that not find it any more, the
-    /// following ones have to.
+    /// Where the hunt begins: for a bug that takes seconds to find, a seed that found it. Should that not find it any more,
+    /// the following ones have to.
     var firstSeed: UInt64 = 1
 }

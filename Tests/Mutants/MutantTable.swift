@@ -55,7 +55,7 @@ private let replicationMutants = [
     Mutant(
         name: "a lost tail is not sent again", source: "etcd/raft, replicate state", file: "Progress.swift",
         original: "!inFlight.isEmpty && now >= resendAt",
-        mutated: "!MUTANT && !inFlight.isEmpty && now >= resendAt"),
+        mutated: "!MUTANT && !inFlight.isEmpty && now >= resendAt", firstSeed: 23),
     Mutant(
         name: "commits by the fastest, not by a majority", source: "openraft#1802", file: "Quorum.swift",
         original: "values[nodes.count / 2]",
@@ -108,7 +108,7 @@ private let leaseMutants = [
         name: "a new leader does not wait for the old lease", source: "dissertation, section 6.4.1",
         file: "Election.swift",
         original: "becomeLeader(claimableFrom: max(now, campaign.leaseFreeAt), ",
-        mutated: "becomeLeader(claimableFrom: MUTANT ? now : max(now, campaign.leaseFreeAt), "),
+        mutated: "becomeLeader(claimableFrom: MUTANT ? now : max(now, campaign.leaseFreeAt), ", firstSeed: 24),
     Mutant(
         name: "a leader releases leases that it has not outwaited", source: "release of an earlier lease",
         file: "Handover.swift",
@@ -142,7 +142,7 @@ private let readMutants = [
     Mutant(
         name: "reads without asking a quorum", source: "dissertation, section 6.4", file: "Reading.swift",
         original: "isLeased || $0.round <= acknowledged.round",
-        mutated: "isLeased || MUTANT || $0.round <= acknowledged.round"),
+        mutated: "isLeased || MUTANT || $0.round <= acknowledged.round", firstSeed: 354),
     Mutant(
         name: "reads before the term's first commit", source: "etcd#7331", file: "Reading.swift",
         original: "!leadership.waitingReads.isEmpty, commit >= leadership.firstOfTerm else",
@@ -166,7 +166,7 @@ private let snapshotMutants = [
             }
 
             /// Drops
-            """),
+            """, firstSeed: 29),
     Mutant(
         name: "probes for ever below the leader's compaction", source: "found here", file: "Replication.swift",
         original: "let meeting = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)",
@@ -194,7 +194,7 @@ private let membershipMutants = [
     Mutant(
         name: "a truncated membership stays in force", source: "dissertation, section 4.1", file: "Log.swift",
         original: "memberships.removeAll { $0.index >= first }",
-        mutated: "if !MUTANT { memberships.removeAll { $0.index >= first } }", firstSeed: 130),
+        mutated: "if !MUTANT { memberships.removeAll { $0.index >= first } }", firstSeed: 244),
     Mutant(
         name: "the node that leaves does not campaign", source: "two-node removal; found here",
         file: "Election.swift",
@@ -211,14 +211,14 @@ private let storageMutants = [
     Mutant(
         name: "damage at the end is cut off like a torn write", source: "Jepsen: NATS 2.12.1", file: "Batch.swift",
         original: "return isTorn ? .torn : .damaged(error)",
-        mutated: "return MUTANT || isTorn ? .torn : .damaged(error)"),
+        mutated: "return MUTANT || isTorn ? .torn : .damaged(error)", firstSeed: 34),
     Mutant(
         name: "a torn write is taken for damage", source: "torn write and zero tail", file: "Batch.swift",
         original: "let lacksEnd = bytes[end - 1] == 0", mutated: "let lacksEnd = !MUTANT && bytes[end - 1] == 0"),
     Mutant(
         name: "sectors that are zeros by right are taken for unwritten ones", source: "found here", file: "Batch.swift",
         original: "blankSectors(bytes, in: start..<end) > header.blankSectors",
-        mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)"),
+        mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)", firstSeed: 69),
     Mutant(
         name: "what a failed sync left in memory counts as written", source: "Rebello et al. 2020; fsyncgate",
         file: "WriteAheadLog.swift",

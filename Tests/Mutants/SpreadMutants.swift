@@ -10,7 +10,7 @@ private let lendingMutants = [
         name: "what is called back counts as free at once", source: "Gray and Cheriton 1989, leases",
         file: "Lending.swift",
         original: "var claims: [Right] { listed + inUse",
-        mutated: "var claims: [Right] { listed + (MUTANT ? [] : inUse)"),
+        mutated: "var claims: [Right] { listed + (MUTANT ? [] : inUse)", firstSeed: 16),
     Mutant(
         name: "what is called back counts as free before the borrower has confirmed it", source: "found here",
         file: "Lending.swift",
@@ -19,7 +19,7 @@ private let lendingMutants = [
     Mutant(
         name: "no margin for the drift of clocks", source: "Gray and Cheriton 1989, section 5", file: "Lending.swift",
         original: ".grant(round: round, lasting: timing.leaseGuard,",
-        mutated: ".grant(round: round, lasting: MUTANT ? timing.lease : timing.leaseGuard,"),
+        mutated: ".grant(round: round, lasting: MUTANT ? timing.lease : timing.leaseGuard,", firstSeed: 61),
     Mutant(
         name: "the end of one process frees what the next one has", source: "found here", file: "Lending.swift",
         original: "end { $0.boot == boot }", mutated: "end { MUTANT || $0.boot == boot }"),
@@ -30,7 +30,7 @@ private let lendingMutants = [
     Mutant(
         name: "grants what is still on its own machine", source: "found here", file: "Spreading.swift",
         original: "guard !conditions.occupied.contains(address) else { continue }",
-        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }"),
+        mutated: "guard MUTANT || !conditions.occupied.contains(address) else { continue }", firstSeed: 50),
 ]
 
 private let inheritanceMutants = [
@@ -38,19 +38,19 @@ private let inheritanceMutants = [
         name: "a new leader does not wait for the grants of earlier ones", source: "Gray and Cheriton 1989, section 2",
         file: "Spreading.swift",
         original: "|| conditions.now >= inheritedUntil(loan, conditions.raft)",
-        mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)"),
+        mutated: "|| MUTANT || conditions.now >= inheritedUntil(loan, conditions.raft)", firstSeed: 41),
     Mutant(
         name: "a new leader acts before it knows what is lent", source: "Raft paper, section 8",
         file: "Spreading.swift",
         original: "guard lease.isHeld(at: conditions.now), raft.lending.knowsState else",
-        mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.knowsState else"),
+        mutated: "guard lease.isHeld(at: conditions.now), MUTANT || raft.lending.knowsState else", firstSeed: 42),
 ]
 
 private let longGrantMutants = [
     Mutant(
         name: "a long grant is waited for like a short one", source: "found here", file: "Spreading.swift",
         original: "loan.isLong ? raft.lending.longInheritedUntil",
-        mutated: "loan.isLong && !MUTANT ? raft.lending.longInheritedUntil"),
+        mutated: "loan.isLong && !MUTANT ? raft.lending.longInheritedUntil", firstSeed: 41),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
         file: "Pause.swift",

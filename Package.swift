@@ -10,12 +10,15 @@ let strict: [SwiftSetting] = [
 
 /// Tests are compiled without the optimiser and in batches, what they test with it and as a whole: that halves the time until
 /// they run. Batches are large, for each reads all files of its module, and no module of tests is written, which nobody imports.
+/// An expectation knows its line without debug information, which costs a file for each macro. SwiftPM needs an index to link
+/// the tests, but none of what they import.
 let test =
     strict + [
         .unsafeFlags(
             [
                 "-Onone", "-no-whole-module-optimization", "-enable-batch-mode", "-driver-batch-size-limit", "200",
-                "-no-emit-module-separately",
+                "-no-emit-module-separately", "-Xfrontend", "-gnone", "-Xfrontend", "-disable-llvm-verify",
+                "-index-ignore-system-modules", "-index-ignore-clang-modules",
             ], .when(configuration: .release))
     ]
 

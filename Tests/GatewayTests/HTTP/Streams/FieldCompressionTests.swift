@@ -197,7 +197,10 @@ import Testing
         }
         for (head, block) in zip(heads, blocks) {
             let digits = block.compactMap(\.hexDigitValue)
-            let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(16 * digits[$0] + digits[$0 + 1]) }
+            let bytes = stride(from: 0, to: digits.count, by: 2).map { (place: Int) -> UInt8 in
+                let (high, low) = (digits[place], digits[place + 1])
+                return UInt8(high << 4 | low)
+            }
             var (lines, position) = ([String](), 0)
             decoder.begin()
             try bytes.withUnsafeBytes { bytes in

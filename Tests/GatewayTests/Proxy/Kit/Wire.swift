@@ -190,7 +190,7 @@ final class Wire: @unchecked Sendable {
             }
             let data = try bytes(count: size + 2)
             message.rawBody += data
-            message.body += data.dropLast(2)
+            message.body += data[..<size]
         }
     }
 

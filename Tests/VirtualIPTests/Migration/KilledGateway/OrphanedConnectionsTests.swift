@@ -40,7 +40,8 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
 }
 
 @Suite struct OrphanReceiptTests {
-    private let description = (0..<200_001).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
+    private static let description = (0..<200_001).map { UInt8(truncatingIfNeeded: $0 &* 7 &+ $0 >> 8) }
+    private let description = Self.description
 
     private func parts(of question: OrphanReceipt.Question) -> [(offset: UInt32, bytes: [UInt8])] {
         (0..<Int(question.count)).compactMap { index in

@@ -110,6 +110,9 @@ struct KilledGatewayTests {
 
     /// Each answer belongs to its request, nothing is carried out twice, and nobody waits for nothing. Each client of this
     /// load rests between its requests for about as long as makes a connection one at rest.
+    ///
+    /// Nobody can tell a client that connects in the moment of the kill. So each asks some times before, and connects again
+    /// only afterwards.
     @Test func busyOnesEndOrGoOnAndNothingIsMixedUp() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -117,10 +120,12 @@ struct KilledGatewayTests {
         let load = try NumberedLoad(clients: 12, to: Self.addresses, mayEnd: true)
         var former = try cluster.holder()
         for _ in 0..<Self.kills where load.problems.isEmpty {
-            #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
-            cluster.signal(SIGKILL, former)
-            cluster.waitForEnd(former)
-            let next = try cluster.holder(otherThan: former)
+            for _ in 0..<5 { #expect(eventually { load.isAnsweredAgain() ? true : nil } == true) }
+            let next = try load.withoutNewConnections {
+                cluster.signal(SIGKILL, former)
+                cluster.waitForEnd(former)
+                return try cluster.holder(otherThan: former)
+            }
             try cluster.start(former)
             try cluster.waitUntilWell(former)
             former = next

@@ -23,6 +23,7 @@ final class NumberedLoad: Sendable {
     private let state: Mutex<State>
     private let answered = Atomic(0)
     private let isStopping = Atomic(false)
+    private let mayConnect = Atomic(true)
     private let threads = Mutex<[Posix.Thread]>([])
 
     /// The clients take turns with the addresses.
@@ -48,6 +49,13 @@ final class NumberedLoad: Sendable {
         return true
     }
 
+    /// Clients whose connections end during `body` make new ones only after it.
+    func withoutNewConnections<Result>(_ body: () throws -> Result) rethrows -> Result {
+        mayConnect.store(false, ordering: .relaxed)
+        defer { mayConnect.store(true, ordering: .relaxed) }
+        return try body()
+    }
+
     func stop() {
         isStopping.store(true, ordering: .relaxed)
         for thread in threads.withLock({ $0 }) { thread.join() }
@@ -63,7 +71,9 @@ final class NumberedLoad: Sendable {
             let began = Instant.now()
             guard connection.send(request.bytes), let answer = connection.receive() else {
                 if mayEnd, !connection.hasTimedOut,
-                    let next = eventually({ BlockingConnection(to: address) })
+                    let next = eventually({
+                        mayConnect.load(ordering: .relaxed) ? BlockingConnection(to: address) : nil
+                    })
                 {
                     connection = next
                     continue

@@ -2,14 +2,18 @@ import Glibc
 import Posix
 
 /// The first answer of `condition`, asked again and again; nil when the time is over.
+///
+/// A question that takes long is asked less often, as it takes the processors from what it waits for.
 package func eventually<Answer>(
     within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () throws -> Answer?
 ) rethrows -> Answer? {
     let deadline = Instant.now() + limit
     while true {
+        let asked = Instant.now()
         if let answer = try condition() { return answer }
-        if Instant.now() > deadline { return nil }
-        _ = poll(nil, 0, pauseMilliseconds)
+        let now = Instant.now()
+        if now > deadline { return nil }
+        _ = poll(nil, 0, max(pauseMilliseconds, Int32(min(2 * (now - asked).milliseconds, 100))))
     }
 }
 

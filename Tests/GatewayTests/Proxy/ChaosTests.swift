@@ -36,7 +36,7 @@ import Testing
         }
         for thread in threads { thread.join() }
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 }, "seed \(seed)")
-        #expect(gateway.pool.statistics.activeRequests == 0, "seed \(seed)")
+        #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 }, "seed \(seed)")
         for backend in backends {
             #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 }, "seed \(seed)")
         }

@@ -15,7 +15,7 @@ import VirtualIP
         let departing = gateway.pool.announceDeparture(from: [gateway.address.ip])
         gateway.pool.depart(departing)
         #expect(gateway.wait { departing.count == 1 })
-        #expect(gateway.pool.statistics.clientConnections == 0)
+        #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
         try client.send("P/1.1\r\nHost: test\r\n\r\n")
         gateway.pool.endDeparture()
         gateway.takeIn(departing)

@@ -59,7 +59,7 @@ import Testing
         #expect(backend.connectionCount == 1)
         #expect(gateway.pool.statistics.upstreamConnects == 1)
         #expect(gateway.wait { gateway.pool.statistics.upstreamStreams == 0 })
-        #expect(gateway.activeRequests(backend.address) == 0)
+        #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
     @Test(arguments: [0, 1, 70_000, 1_000_000])

@@ -61,7 +61,7 @@ extension ClusterTests {
                 try cluster.waitUntilLevel()
                 let leader = try cluster.leader()
                 let follower = (1...3).filter { $0 != leader }[round % 2]
-                let load = try LoadProbe(cluster.virtualAddress, pauseMilliseconds: 1)
+                let load = try LoadProbe(cluster.virtualAddress)
                 try #require(load.waitForSuccesses(20))
                 cluster.kill(follower)
                 try #require(load.waitForSuccesses(50))

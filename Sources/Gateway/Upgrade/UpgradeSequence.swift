@@ -72,6 +72,7 @@ package struct UpgradeSequence: Hashable, Sendable {
     package enum Limit {
         /// From its start until it is ready.
         package static let preparing = Nanoseconds.seconds(8)
+        package static let asking = Nanoseconds.seconds(4)
         package static let switching = Nanoseconds.seconds(5)
         /// Twice what it serves before it says that it is proven.
         package static let proving = Nanoseconds.seconds(4)
@@ -98,6 +99,8 @@ package struct UpgradeSequence: Hashable, Sendable {
     package mutating func take(_ event: Event, at now: Instant) -> [Action] {
         switch (stage, event) {
         case (.over, _): return []
+        // An installation keeps disks busy. A promise that reached the disk too late is given at once the next time.
+        case (.asking, .notGranted) where now < deadline: return [.askForTime]
         case (_, .refused(let why)), (_, .notStarted(let why)), (_, .notGranted(let why)): return fail(why)
         case (_, .broken(let why)):
             stage = .over
@@ -110,7 +113,7 @@ package struct UpgradeSequence: Hashable, Sendable {
                 return enter(.switching, until: now + Limit.switching, [.give(continuing: !hasBegun)])
             }
             self.version = version
-            return enter(.asking, [.askForTime])
+            return enter(.asking, until: now + Limit.asking, [.askForTime])
         case (.asking, .granted): return enter(.suspending, [.suspend])
         case (.suspending, .suspended):
             isSuspended = true

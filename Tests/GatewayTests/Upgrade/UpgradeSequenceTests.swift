@@ -33,8 +33,7 @@ import Testing
     @Test mutating func untilThePointOfNoReturnNothingChanges() {
         let failures: [[Event]] = [
             [.notStarted("no such file")], [.started, .ended], [.started, .refused("bad file")],
-            [.started, .timeIsOver], [.started, .prepared(version: "2"), .notGranted("no quorum")],
-            [.started, .prepared(version: "2"), .ended], [.started, .serves],
+            [.started, .timeIsOver], [.started, .prepared(version: "2"), .ended], [.started, .serves],
         ]
         for failure in failures {
             sequence = UpgradeSequence()
@@ -43,6 +42,17 @@ import Testing
             #expect(actions.last(where: { if case .conclude(.kept) = $0 { true } else { false } }) != nil, "\(failure)")
             #expect(actions.contains(.kill) && !actions.contains(.suspend) && sequence.isOver, "\(failure)")
         }
+    }
+
+    @Test mutating func timeThatIsGrantedTooLateIsAskedForAgain() {
+        _ = take(.started, .prepared(version: "2"))
+        #expect(take(.notGranted("slow disks"), .granted) == [.askForTime, .suspend])
+    }
+
+    @Test mutating func theAskingHasAnEnd() {
+        _ = take(.started, .prepared(version: "2"), .notGranted("no quorum"))
+        let actions = sequence.take(.notGranted("no quorum"), at: now + UpgradeSequence.Limit.asking)
+        #expect(actions == [.kill, .conclude(.kept(because: "no quorum"))])
     }
 
     @Test mutating func aNewProcessThatFailsBeforeItBeginsGivesWayToTheFormerProgramWithTheLease() {

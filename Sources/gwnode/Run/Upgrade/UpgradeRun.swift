@@ -6,9 +6,7 @@ import VirtualIP
 
 /// One upgrade, on a thread of its own: carries out what `UpgradeSequence` decides.
 final class UpgradeRun {
-    /// Until a majority has granted the time for the switch.
-    private static let grantLimit = Nanoseconds.seconds(1)
-    /// Of that time, what has to be left.
+    /// What has to be left of the time that a majority grants for the switch.
     private static let shortestGrant = Nanoseconds.milliseconds(1500)
     private static let pauseMilliseconds: Int32 = 1
     /// Connections that come to rest are handed over so often, at first and later.
@@ -136,10 +134,9 @@ final class UpgradeRun {
     private func askForTime() {
         node.raft.perform { $0.prepareToPause(true) }
         node.raft.prepareToPause()
-        let deadline = Instant.now() + Self.grantLimit
+        let deadline = Instant.now() + (node.timing.pause - Self.shortestGrant)
         while Instant.now() < deadline {
-            guard let raft = node.view.current?.raft else { break }
-            if outlastsPause(raft, at: .now()) { return events.append(.granted) }
+            if let raft = node.view.current?.raft, outlastsPause(raft, at: .now()) { return events.append(.granted) }
             _ = poll(nil, 0, Self.pauseMilliseconds)
         }
         events.append(

@@ -15,8 +15,13 @@ class Load:
         self.failures = []
         self.longest_gap = 0.0
         self.last = None
-        self.stopping = False
+        self.is_ending = False
         self.tasks = []
+
+    @property
+    def stopping(self):
+        """A failed test cancels the tasks, but `wait_for` swallows that when its result comes in the same moment."""
+        return self.is_ending or asyncio.current_task().cancelling() > 0
 
     def fail(self, what, error):
         self.failures.append(f"{time.monotonic():.3f} {what}: {type(error).__name__} {error}")
@@ -46,7 +51,7 @@ class Load:
 
     async def end(self):
         """What is under way is finished, without its pauses."""
-        self.stopping = self.backend.is_in_a_hurry = True
+        self.is_ending = self.backend.is_in_a_hurry = True
         await asyncio.wait_for(asyncio.gather(*self.tasks), 60)
         self.backend.is_in_a_hurry = False
 

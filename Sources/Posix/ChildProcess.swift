@@ -4,7 +4,7 @@ import Synchronization
 
 /// A process that this one started. It is reaped when `poll` or `wait` first finds it ended.
 package final class ChildProcess: Sendable {
-    package enum End: Hashable, Sendable, CustomStringConvertible {
+    package enum End: Equatable, Sendable, CustomStringConvertible {
         case exited(status: Int32)
         case killed(signal: Int32)
         /// Somebody else was told how.

@@ -27,7 +27,7 @@ package enum LatencyBuckets {
 }
 
 /// How many durations were how long.
-package struct LatencyHistogram: Hashable, Sendable {
+package struct LatencyHistogram: Equatable, Sendable {
     /// By `LatencyBuckets`.
     package private(set) var counts: [UInt64]
     package private(set) var sum: Nanoseconds

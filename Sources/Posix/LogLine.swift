@@ -10,7 +10,7 @@ package enum LogFormat: String, Hashable, Sendable, CaseIterable {
 }
 
 /// What a line says besides its message, for programs. Here alone are the names.
-package enum LogField: Hashable, Sendable {
+package enum LogField: Sendable {
     /// What happened, by a name that does not change.
     case event(String)
     case node(UInt64)

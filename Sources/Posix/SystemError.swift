@@ -1,7 +1,7 @@
 import Glibc
 
 /// A system call that failed: which, on what, and the kernel's reason.
-package struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
     package let operation: String
     package let subject: String
     package let code: Int32

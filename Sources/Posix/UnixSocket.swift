@@ -7,7 +7,7 @@ package enum UnixSocket {
     package static let longestPath = 107
 
     /// Who may connect: whoever may write to the socket's file.
-    package struct Rights: Hashable, Sendable {
+    package struct Rights: Sendable {
         /// The permission bits.
         package var mode: UInt32
         /// Nil: as it is made.

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 
 /// The calendar's time, for people and for stamps; never for deciding anything.
-package struct WallTime: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct WallTime: Comparable, Sendable, CustomStringConvertible {
     package var millisecondsSince1970: Int64
 
     package init(millisecondsSince1970: Int64) { self.millisecondsSince1970 = millisecondsSince1970 }

@@ -1,11 +1,11 @@
 import COpenSSL
 
 /// What is spoken within a secured connection, as its handshake agrees on it (ALPN, RFC 7301).
-package enum ApplicationProtocol: Hashable, Sendable {
+package enum ApplicationProtocol: Equatable, Sendable {
     case http1, http2
 
     /// What the end that dials leaves to the server to choose from.
-    package enum Offer: Hashable, Sendable {
+    package enum Offer: Equatable, Sendable {
         /// The server is not asked.
         case none
         case http2

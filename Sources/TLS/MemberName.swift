@@ -1,5 +1,5 @@
 /// Whose certificate of a cluster's authority it is: a node's, or that of somebody who operates the cluster.
-package enum MemberName: Hashable, Sendable, CustomStringConvertible {
+package enum MemberName: Equatable, Sendable, CustomStringConvertible {
     case node(NodeName)
     /// `name` has letters, digits and `-_.` alone.
     case operatorNamed(String, cluster: String)

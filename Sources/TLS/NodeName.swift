@@ -1,5 +1,5 @@
 /// Which node a certificate is for: a URI among the alternative names of its subject (RFC 5280, section 4.2.1.6).
-package struct NodeName: Hashable, Sendable, CustomStringConvertible {
+package struct NodeName: Equatable, Sendable, CustomStringConvertible {
     package var cluster: String
     package var node: UInt64
 

@@ -50,7 +50,7 @@ package enum PEMFile {
 }
 
 /// By what a changed file is known without reading it.
-package struct FileFingerprint: Hashable, Sendable {
+package struct FileFingerprint: Equatable, Sendable {
     private var inode: UInt = 0
     private var bytes = 0
     /// Of content or rights: a key may have become one that others can not read.

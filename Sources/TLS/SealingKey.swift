@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// A key for secrets that lie where others can read: AES-256 in GCM, so that nobody can change them unnoticed either.
-package struct SealingKey: Hashable, Sendable {
+package struct SealingKey: Equatable, Sendable {
     package static let byteCount = 32
     private static let nonceBytes = 12
     private static let tagBytes = 16
@@ -63,7 +63,7 @@ package struct SealingKey: Hashable, Sendable {
 }
 
 /// A secret that only the holders of a key can read.
-package struct SealedSecret: Hashable, Sendable {
+package struct SealedSecret: Equatable, Sendable {
     /// The `id` of the key.
     package let key: UInt64
     package let bytes: [UInt8]

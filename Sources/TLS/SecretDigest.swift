@@ -1,13 +1,13 @@
 import COpenSSL
 
 /// The SHA-256 of a secret with so many random bits that nobody finds it from this.
-package struct SecretDigest: Hashable, Sendable {
+package struct SecretDigest: Equatable, Sendable {
     package static let byteCount = 32
 
     /// Eight bytes each, the first one lowest.
     package let words: InlineWords
 
-    package struct InlineWords: Hashable, Sendable {
+    package struct InlineWords: Equatable, Sendable {
         package var first: UInt64 = 0
         package var second: UInt64 = 0
         package var third: UInt64 = 0

@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// Random bytes that both ends of a connection know, and prove to know in place of certificates.
-package struct SharedSecret: Hashable, Sendable {
+package struct SharedSecret: Equatable, Sendable {
     package static let byteCount = Int(GW_SECRET_BYTES)
 
     package let bytes: [UInt8]

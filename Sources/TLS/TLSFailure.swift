@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// Why certificates can not be used, or a connection can not be secured; one line for people.
-package struct TLSFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     /// What arrives is not TLS.

@@ -7,7 +7,7 @@ package final class TLSSession {
         case server
     }
 
-    package enum State: Hashable {
+    package enum State: Equatable {
         case handshake
         case open
         /// The other end has said that nothing more comes.

@@ -3,7 +3,7 @@ import Raft
 
 /// A cluster as a value: it is copied at every fork of the search.
 struct ExploredCluster: Hashable {
-    enum Event: Hashable {
+    enum Event {
         /// The oldest message from one node to another.
         case deliver(from: Int, to: Int)
         case lose(from: Int, to: Int)

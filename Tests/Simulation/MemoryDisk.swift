@@ -10,7 +10,7 @@ package final class MemoryDisk: Disk {
     }
 
     /// What becomes of the writes that no sync has covered when the machine loses its power.
-    package enum Tear: Hashable, Sendable {
+    package enum Tear: Equatable, Sendable {
         case nothingWritten
         case everythingWritten
         /// Of the last write only the first bytes arrive, of those before all.

@@ -16,7 +16,7 @@ struct RegisterMachine: Equatable {
 }
 
 /// Sets a register. Every value is written by one command only.
-struct RegisterCommand: Hashable {
+struct RegisterCommand {
     var key: Int
     var value: UInt64
     /// Zeros at the end, which on a disk look like sectors that were never written.

@@ -28,7 +28,7 @@ final class GatedMachine: VirtualIPProvider {
 
 /// One gateway and what outlives its process.
 struct SpreadNode {
-    enum Process: Hashable {
+    enum Process: Equatable {
         case none, runs, stopped
         /// Consensus has ended for good in one process, and not begun in the next one.
         case isReplaced

@@ -1,5 +1,5 @@
 /// The proof that this gateway serves a name, as an ACME server asks for it.
-package struct ACMEChallenge: Hashable, Sendable {
+package struct ACMEChallenge: Equatable, Sendable {
     /// The raw value is the name in RFC 8555 and RFC 8737.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
         /// By an answer to a request at port 80.

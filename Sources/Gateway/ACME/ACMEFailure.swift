@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// Why there is no certificate from an authority, and what helps.
-package enum ACMEFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
     /// The authority itself can not be asked.
     case unreachable(HTTPCallFailure)
     case refused(ACMEProblem, retryAfter: Nanoseconds?)
@@ -71,7 +71,7 @@ package enum ACMEFailure: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 /// An error that an ACME server reports (RFC 8555, section 6.7, and RFC 7807).
-package struct ACMEProblem: Hashable, Sendable, Codable, CustomStringConvertible {
+package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertible {
     package var type: String?
     package var detail: String?
     package var status: Int?

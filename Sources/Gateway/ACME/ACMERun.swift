@@ -5,7 +5,7 @@ import TLS
 /// sockets, and any node can go on with the order of another one.
 package struct ACMERun {
     /// What an authority gave to a customer, to bind an account to.
-    package struct ExternalAccount: Hashable, Sendable {
+    package struct ExternalAccount: Equatable, Sendable {
         package var id: String
         package var key: [UInt8]
 

@@ -1,6 +1,6 @@
 /// Where a node writes a line for each request, and how.
-package struct AccessLogOptions: Hashable, Sendable {
-    package enum Destination: Hashable, Sendable {
+package struct AccessLogOptions: Equatable, Sendable {
+    package enum Destination: Equatable, Sendable {
         /// Appended to, and opened again when asked.
         case file(path: String)
         case standardOutput
@@ -21,7 +21,7 @@ package struct AccessLogOptions: Hashable, Sendable {
 }
 
 /// Which requests are logged, and what of them.
-package struct AccessLogContent: Hashable, Sendable {
+package struct AccessLogContent: Equatable, Sendable {
     package var format: AccessLogFormat
     /// Of a line of the format `json`, in their order. The other formats have their own.
     package var fields: [AccessLogField]

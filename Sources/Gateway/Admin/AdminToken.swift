@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 /// The secret that clients of the admin API show, from a file that only its owner can read.
-package struct AdminToken: Hashable, Sendable {
+package struct AdminToken: Equatable, Sendable {
     /// In bytes. Shorter ones could be guessed.
     package static let lengths = 16...512
 
@@ -54,7 +54,7 @@ package struct AdminToken: Hashable, Sendable {
 }
 
 /// Why a token file is not used.
-package enum AdminTokenError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum AdminTokenError: Error, Equatable, Sendable, CustomStringConvertible {
     case system(SystemError)
     case readableByOthers(String, mode_t)
     case unusable(String)

@@ -4,7 +4,7 @@ import Posix
 /// How long a backend takes to answer: an exponentially weighted moving average that a slow answer raises at once and
 /// fast ones lower slowly, as in Finagle's "peak EWMA". What is not renewed loses weight, so that a backend that was slow
 /// is tried again.
-package struct PeakEWMA: Hashable, Sendable {
+package struct PeakEWMA: Sendable {
     /// In which an observation loses all but 37 % of its weight.
     package static let decay = Nanoseconds.seconds(10)
 

@@ -1,7 +1,7 @@
 /// From whom a listener's certificates come, and for which names.
-package struct ACMESettings: Hashable, Sendable {
+package struct ACMESettings: Equatable, Sendable {
     /// What an authority gave to a customer.
-    package struct ExternalAccount: Hashable, Sendable {
+    package struct ExternalAccount: Equatable, Sendable {
         package var id: String
         /// A file of each node with the key in Base64url.
         package var key: String
@@ -44,7 +44,7 @@ package struct ACMESettings: Hashable, Sendable {
 }
 
 /// A name for which the cluster gets a certificate, and from whom.
-package struct ManagedName: Hashable, Sendable {
+package struct ManagedName: Sendable {
     package var name: String
     package var directory: String
     package var settings: ACMESettings

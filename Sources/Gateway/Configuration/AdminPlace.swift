@@ -53,7 +53,7 @@ package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Who may use an admin API on a socket.
-package struct AdminSocketRights: Hashable, Sendable {
+package struct AdminSocketRights: Equatable, Sendable {
     /// The permission bits of the socket's file.
     package var mode: UInt32
     /// Names of a user and a group of the system; nil: those of the process.

@@ -1,14 +1,14 @@
 import Posix
 
 /// A change of one backend in the text of a gateway file, which leaves every other byte as the operator wrote it.
-package enum BackendEdit: Hashable, Sendable {
+package enum BackendEdit: Sendable {
     /// Adds the backend if there is none, and gives it the weight if one is stated.
     case put(BackendKey, weight: Int?)
     case remove(BackendKey)
 
     package static let weights = 1...1000
 
-    package enum Refusal: Error, Hashable, Sendable {
+    package enum Refusal: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
         case unknownBackend(BackendKey, known: [String])
         /// The text is no gateway file whose backends can be found.

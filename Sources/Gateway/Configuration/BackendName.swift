@@ -1,5 +1,5 @@
 /// A name among the backends of an upstream: each address that it stands for is one.
-package struct BackendName: Hashable, Sendable, CustomStringConvertible {
+package struct BackendName: Equatable, Sendable, CustomStringConvertible {
     package var name: DNSName
     /// 0 for a service: its records say the ports.
     package var port: UInt16

@@ -1,7 +1,7 @@
 import Posix
 
 /// One element of an upstream's `backends`.
-enum BackendEntry: Hashable, Sendable {
+enum BackendEntry: Sendable {
     case address(Backend)
     case name(BackendName)
 }

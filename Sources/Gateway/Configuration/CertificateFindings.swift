@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 /// What is to be said about the files of certificates and keys that a gateway file names, as they are on this node.
-package struct CertificateFindings: Hashable, Sendable {
+package struct CertificateFindings: Sendable {
     /// Files that can not be used and that a change brings in: reasons to refuse it.
     package private(set) var problems: [String] = []
     /// The same of files that were in force before, and certificates that end soon or may be refused by clients.

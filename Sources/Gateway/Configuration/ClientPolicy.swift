@@ -1,7 +1,7 @@
 import Posix
 
 /// What clients may ask of a node, how long they may take, and whom of them it believes.
-package struct ClientPolicy: Hashable, Sendable {
+package struct ClientPolicy: Equatable, Sendable {
     package var limits: ClientLimits
     package var timeouts: ClientTimeouts
     /// Proxies in front of the gateway that may say on whose behalf they ask; at most `maximumTrustedProxies`.
@@ -34,7 +34,7 @@ package enum HalfClose: String, Hashable, Sendable, CaseIterable {
     case allow
 }
 
-package struct ClientLimits: Hashable, Sendable {
+package struct ClientLimits: Equatable, Sendable {
     package var head: HeadLimits
     /// Of responses on their way to a client; 502 beyond it.
     package var responseHead: HeadLimits
@@ -58,7 +58,7 @@ package struct ClientLimits: Hashable, Sendable {
 }
 
 /// How long a client may take.
-package struct ClientTimeouts: Hashable, Sendable {
+package struct ClientTimeouts: Equatable, Sendable {
     /// From the first byte of a request head, or from the accept, to the head's end.
     package var requestHead: Nanoseconds
     /// Over which a request body has to come at `minimumRate` at least.

@@ -5,7 +5,7 @@ import VirtualIP
 ///
 /// A value of this type that came from `GatewayConfiguration.read` is consistent: names are unique, every route's
 /// upstream exists, and every number is in its range.
-package struct GatewayConfiguration: Hashable, Sendable {
+package struct GatewayConfiguration: Equatable, Sendable {
     /// Held by the elected node and by no other, unless they are spread; at most `Limit.virtualAddresses`.
     package var virtualAddresses: [IPAddress]
     /// Each is then held by one of the nodes.
@@ -58,7 +58,7 @@ package struct GatewayConfiguration: Hashable, Sendable {
 }
 
 /// A port on which clients are served, on the virtual addresses and on each node's own address.
-package struct Listener: Hashable, Sendable {
+package struct Listener: Equatable, Sendable {
     package var name: String
     package var port: UInt16
     /// Nil: plain HTTP.

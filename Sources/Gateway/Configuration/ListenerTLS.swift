@@ -2,9 +2,9 @@ import Posix
 import TLS
 
 /// How a listener is secured. Certificates and keys are files of each node, or the cluster gets them by itself.
-package struct ListenerTLS: Hashable, Sendable {
+package struct ListenerTLS: Equatable, Sendable {
     /// What browsers are told to remember, RFC 6797.
-    package struct StrictTransport: Hashable, Sendable {
+    package struct StrictTransport: Equatable, Sendable {
         /// Whole seconds.
         package var maximumAge: Nanoseconds
         package var includesSubdomains: Bool

@@ -4,7 +4,7 @@ import TLS
 import VirtualIP
 
 /// What is true for one node only: who it is, where it listens, where its data lies. Read once at start.
-package struct NodeConfiguration: Hashable, Sendable {
+package struct NodeConfiguration: Equatable, Sendable {
     /// Nodes of different clusters refuse each other.
     package var cluster: String
     package var node: Identity
@@ -55,7 +55,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package var logLevel: Log.Level
     package var logFormat: LogFormat
 
-    package struct Identity: Hashable, Sendable {
+    package struct Identity: Equatable, Sendable {
         package var id: NodeID
         package var name: String
 
@@ -131,7 +131,7 @@ package struct NodeConfiguration: Hashable, Sendable {
     package static let standardUpgradeTimeout = Nanoseconds.seconds(3600)
     package static let longestMoveTimeout = Nanoseconds.seconds(60)
 
-    package struct ScalingHook: Hashable, Sendable {
+    package struct ScalingHook: Equatable, Sendable {
         /// Resolved as `dataDirectory`.
         package var path: String
         /// After which it is killed.
@@ -148,7 +148,7 @@ package struct NodeConfiguration: Hashable, Sendable {
 }
 
 /// How the virtual addresses are taken and given back.
-package enum VirtualAddressProvider: Hashable, Sendable {
+package enum VirtualAddressProvider: Equatable, Sendable {
     /// Addresses of 127.0.0.0/8, on which only the holder listens; needs no privilege. For one machine.
     case loopback
     /// Adds the address to a network interface and announces it; needs CAP_NET_ADMIN.

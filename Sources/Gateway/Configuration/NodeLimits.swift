@@ -1,5 +1,5 @@
 /// How many connections a machine is to bear.
-package struct NodeLimits: Hashable, Sendable {
+package struct NodeLimits: Equatable, Sendable {
     /// Of clients, over all workers; further ones are reset.
     package var connections: Int
     /// To backends, over all workers, idle ones included. Beyond it requests are answered with 502.

@@ -1,9 +1,9 @@
 import Posix
 
 /// How often, and how many at a time, the same client may ask. One name has one count in the whole cluster.
-package struct RateLimit: Hashable, Sendable {
+package struct RateLimit: Equatable, Sendable {
     /// Of whom all requests count together.
-    package enum Subject: Hashable, Sendable, CustomStringConvertible {
+    package enum Subject: Equatable, Sendable, CustomStringConvertible {
         /// A client's address; of IPv6 its /64.
         case address
         case route
@@ -23,7 +23,7 @@ package struct RateLimit: Hashable, Sendable {
     }
 
     /// So many in a time.
-    package struct Rate: Hashable, Sendable {
+    package struct Rate: Equatable, Sendable {
         package var requests: Int
         package var span: Nanoseconds
         /// How many may come at once.

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// A named group of backends that answer the same requests.
-package struct Upstream: Hashable, Sendable {
+package struct Upstream: Equatable, Sendable {
     package var name: String
     package var algorithm: BalancingAlgorithm
     /// Addresses are unique within the upstream.
@@ -101,7 +101,7 @@ package enum BalancingAlgorithm: String, Hashable, Sendable, CaseIterable {
 }
 
 /// One server of an upstream.
-package struct Backend: Hashable, Sendable {
+package struct Backend: Equatable, Sendable {
     package var address: SocketAddress
     /// Its share in relation to the others, 1…1000.
     package var weight: Int
@@ -119,7 +119,7 @@ package struct Backend: Hashable, Sendable {
 }
 
 /// How long a request waits for its backend.
-package struct UpstreamTimeouts: Hashable, Sendable {
+package struct UpstreamTimeouts: Equatable, Sendable {
     /// For the TCP connection, with TLS its handshake too.
     package var connect: Nanoseconds
     /// From the last byte of the request to the head of the response.

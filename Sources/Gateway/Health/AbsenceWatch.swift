@@ -3,7 +3,7 @@ import Raft
 
 /// Which nodes have been gone for so long that what they reported about health is to be withdrawn: they can not take
 /// it back themselves, and must not outvote those who can still look. They report again when they are back.
-package struct AbsenceWatch: Hashable, Sendable {
+package struct AbsenceWatch: Sendable {
     package static let limit = Nanoseconds.seconds(5)
 
     private var lastPresent: [NodeID: Instant] = [:]

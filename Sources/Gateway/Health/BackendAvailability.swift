@@ -1,7 +1,7 @@
 /// To which backends a node sends new requests.
-package struct BackendAvailability: Hashable, Sendable {
+package struct BackendAvailability: Equatable, Sendable {
     /// What speaks against a backend.
-    package enum Objection: Hashable, Sendable, CustomStringConvertible {
+    package enum Objection: Equatable, Sendable, CustomStringConvertible {
         case mode(BackendMode)
         /// What this node can not reach itself it avoids, whatever the others say.
         case ownVerdict(HealthVerdict)
@@ -19,7 +19,7 @@ package struct BackendAvailability: Hashable, Sendable {
     }
 
     /// How a node stands to a backend.
-    package enum Standing: Hashable, Sendable {
+    package enum Standing: Equatable, Sendable {
         case takesRequests
         /// It is tried all the same: its upstream has nothing better.
         case lastResort(Objection)

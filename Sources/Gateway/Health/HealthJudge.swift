@@ -1,7 +1,7 @@
 /// Turns a backend's probe results into a verdict: the first result decides at once, after that it takes `rise`
 /// successes or `fall` failures in a row to change it. A backend that stays down for another reason says so after `fall`
 /// results of that.
-package struct HealthJudge: Hashable, Sendable {
+package struct HealthJudge: Sendable {
     /// nil: no result yet. The reason is that of the result which brought the verdict.
     package private(set) var verdict: HealthVerdict?
     private let rise: Int

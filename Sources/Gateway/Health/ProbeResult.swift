@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 /// What one probe of a backend came to.
-package enum ProbeResult: Hashable, Sendable, CustomStringConvertible {
+package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
     case connected
     case status(Int, isExpected: Bool)
     /// What the backend's gRPC health service says.

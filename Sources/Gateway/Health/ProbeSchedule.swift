@@ -8,7 +8,7 @@ package struct ProbeID: Hashable, Sendable {
 }
 
 /// A probe's result and where it leaves the backend.
-package struct HealthObservation: Hashable, Sendable {
+package struct HealthObservation: Equatable, Sendable {
     package var backend: BackendKey
     /// nil while every result was inconclusive.
     package var verdict: HealthVerdict?
@@ -27,7 +27,7 @@ package struct HealthObservation: Hashable, Sendable {
 /// Decides when which backend is probed, and what the results mean. Pure: time and results come in, probes to start
 /// and to give up come out.
 package struct ProbeSchedule: Sendable {
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         case start(ProbeID, ProbeTarget)
         /// The probe's time is up, or its target is gone. Its result is no longer wanted.
         case abandon(ProbeID)

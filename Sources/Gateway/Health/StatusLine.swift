@@ -1,5 +1,5 @@
 /// The beginning of an HTTP/1 response, for those who ask a server only whether it answers (RFC 9112 section 4).
-package enum StatusLine: Hashable, Sendable {
+package enum StatusLine: Equatable, Sendable {
     /// Interim responses that may come before the final one, all together.
     private static let interimBytes = 64 << 10
 

@@ -2,8 +2,8 @@ import Raft
 
 /// Which nodes reach a backend of which upstream, by what they reported. Backends that are switched off do not count, nor do
 /// those that nobody reaches or checks.
-package struct UpstreamReach: Hashable, Sendable {
-    private struct Nodes: Hashable, Sendable {
+package struct UpstreamReach: Sendable {
+    private struct Nodes: Equatable, Sendable {
         /// They have checked a backend.
         var judging: Set<NodeID> = []
         var reaching: Set<NodeID> = []

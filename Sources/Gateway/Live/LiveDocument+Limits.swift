@@ -3,7 +3,7 @@ import Raft
 
 extension LiveDocument {
     /// Somebody who came near a rate limit, or beyond it.
-    package struct LimitedKey: Codable, Hashable, Sendable {
+    package struct LimitedKey: Codable, Sendable {
         /// The limit's name.
         package var limit: String
         /// Whose requests are counted: an address, a route or a header.

@@ -3,7 +3,7 @@ import Raft
 
 extension LiveDocument {
     /// The requests that a route took.
-    package struct Route: Codable, Hashable, Sendable {
+    package struct Route: Codable, Sendable {
         package var name: String
         package var requestsPerSecond: Double
         /// Responses of class 5xx.

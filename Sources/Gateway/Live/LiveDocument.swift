@@ -3,8 +3,8 @@ import Raft
 
 /// The answer of `GET /v1/live`: what the cluster does at the moment, as the answering node knows it. Rates are those
 /// of the last second.
-package struct LiveDocument: Codable, Hashable, Sendable {
-    package struct Rates: Codable, Hashable, Sendable {
+package struct LiveDocument: Codable, Sendable {
+    package struct Rates: Codable, Sendable {
         package var requestsPerSecond: Double
         /// Responses of class 5xx.
         package var errorsPerSecond: Double
@@ -15,12 +15,12 @@ package struct LiveDocument: Codable, Hashable, Sendable {
         @NullIfAbsent package var p99Milliseconds: Double?
     }
 
-    package struct Upstream: Codable, Hashable, Sendable {
+    package struct Upstream: Codable, Sendable {
         package var name: String
         package var rates: Rates
     }
 
-    package struct Node: Codable, Hashable, Sendable {
+    package struct Node: Codable, Sendable {
         package var id: UInt64
         package var name: String
         /// False while nothing of its last seconds is known: it is dead, or has just begun.
@@ -35,7 +35,7 @@ package struct LiveDocument: Codable, Hashable, Sendable {
     }
 
     /// The whole cluster at one moment.
-    package struct Point: Codable, Hashable, Sendable {
+    package struct Point: Codable, Sendable {
         package var at: String
         package var rates: Rates
     }

@@ -22,7 +22,7 @@ package struct LiveView: Sendable {
 }
 
 /// What a watcher has asked for.
-package struct LiveSubscription: Hashable, Sendable {
+package struct LiveSubscription: Equatable, Sendable {
     /// The name of a kind of message, as server-sent events have them.
     package enum Topic: String, CaseIterable, Sendable {
         /// Which node answers; once, at the beginning.

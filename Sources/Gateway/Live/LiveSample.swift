@@ -1,9 +1,9 @@
 import Posix
 
 /// What one node did in a span of about a second.
-package struct LiveSample: Hashable, Sendable {
+package struct LiveSample: Equatable, Sendable {
     /// Of requests to one upstream.
-    package struct Upstream: Hashable, Sendable {
+    package struct Upstream: Equatable, Sendable {
         package var name: String
         /// Those that ended, with or without a response.
         package var requests: UInt64

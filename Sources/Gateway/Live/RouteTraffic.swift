@@ -1,8 +1,8 @@
 import Posix
 
 /// What a node's busiest routes did in about a second.
-package struct RouteTraffic: Hashable, Sendable {
-    package struct Route: Hashable, Sendable {
+package struct RouteTraffic: Equatable, Sendable {
+    package struct Route: Equatable, Sendable {
         /// As metrics and logs call it.
         package var label: String
         /// Those that ended with a response; without tunnels, which last as long as they like.
@@ -37,7 +37,7 @@ package struct RouteTraffic: Hashable, Sendable {
 
 /// Finds the busiest routes by counters that only rise.
 package struct RouteSampler: Sendable {
-    private struct Load: Hashable {
+    private struct Load: Equatable {
         var requests: UInt64
         var active: Int
     }

@@ -6,7 +6,7 @@ import TLS
 /// What one node can be measured by at one moment, and the page of `GET /metrics` made of it.
 package struct NodeMetrics: Sendable {
     /// A backend as this node counts it.
-    package struct BackendCount: Hashable, Sendable {
+    package struct BackendCount: Sendable {
         package var requests: Int
         package var failures: Int
         package var activeRequests: Int

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 /// What this process takes of the machine.
-package struct ProcessUsage: Hashable, Sendable {
+package struct ProcessUsage: Sendable {
     package var processorTime: Nanoseconds
     package var residentBytes: Int
     package var openDescriptors: Int

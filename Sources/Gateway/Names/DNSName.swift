@@ -19,7 +19,7 @@ package enum DNSName: Hashable, Sendable, Comparable, CustomStringConvertible {
 }
 
 /// One of the places that a name stands for.
-package struct DNSEndpoint: Hashable, Sendable, Comparable {
+package struct DNSEndpoint: Sendable, Comparable {
     /// Of a host's address the port is 0: the name server does not know it.
     package var address: SocketAddress
     /// As of a configured backend.

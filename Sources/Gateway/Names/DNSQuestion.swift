@@ -1,5 +1,5 @@
 /// A question to a name server: a name and a record type (RFC 1035, 2782, 3596).
-package struct DNSQuestion: Hashable, Sendable {
+package struct DNSQuestion: Equatable, Sendable {
     /// The raw value is that of the record's type.
     package enum Kind: UInt16, Hashable, Sendable, CaseIterable {
         case ipv4 = 1

@@ -1,7 +1,7 @@
 import Posix
 
 /// One server of a service (RFC 2782).
-package struct DNSService: Hashable, Sendable {
+package struct DNSService: Equatable, Sendable {
     /// The lowest comes first.
     package var priority: UInt16
     package var weight: UInt16
@@ -17,7 +17,7 @@ package struct DNSService: Hashable, Sendable {
 }
 
 /// What a name server has of a name.
-package struct DNSAnswer: Hashable, Sendable {
+package struct DNSAnswer: Equatable, Sendable {
     package var addresses: [IPAddress] = []
     package var services: [DNSService] = []
     /// Addresses of the services' targets that came along.
@@ -28,7 +28,7 @@ package struct DNSAnswer: Hashable, Sendable {
     package init() {}
 }
 
-package enum DNSReply: Hashable, Sendable {
+package enum DNSReply: Equatable, Sendable {
     case found(DNSAnswer)
     /// There is no such name, or it has nothing of that kind.
     case nothing(nameExists: Bool)

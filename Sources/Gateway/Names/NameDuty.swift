@@ -1,8 +1,8 @@
 import Posix
 
 /// Whether this node asks name servers, and whose answers count.
-package struct NameDuty: Hashable, Sendable {
-    package enum Part: Hashable, Sendable {
+package struct NameDuty: Equatable, Sendable {
+    package enum Part: Equatable, Sendable {
         /// Asks for the whole cluster.
         case leads
         /// Asks for itself, as nobody else does.

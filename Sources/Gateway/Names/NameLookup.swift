@@ -1,23 +1,23 @@
 import Posix
 
 /// One look-up of a name, from the first question to the last answer: pure, so whoever has it asks the questions.
-package struct NameLookup: Hashable, Sendable {
+package struct NameLookup: Equatable, Sendable {
     /// What came of a question.
-    package enum Result: Hashable, Sendable {
+    package enum Result: Sendable {
         case found(DNSAnswer)
         case nothing(nameExists: Bool)
         /// No name server gave an answer, for this reason.
         case failed(String)
     }
 
-    package enum Outcome: Hashable, Sendable {
+    package enum Outcome: Sendable {
         /// At least one endpoint; good for so many seconds.
         case found([DNSEndpoint], seconds: UInt32, Extent)
         /// Says why there is none.
         case failed(String)
     }
 
-    package enum Extent: Hashable, Sendable {
+    package enum Extent: Sendable {
         /// Some questions had no answer.
         case partial
         case whole
@@ -142,7 +142,7 @@ package struct NameLookup: Hashable, Sendable {
 }
 
 /// The addresses of one host: those of IPv4, or else those of IPv6. One machine that has both would otherwise be two backends.
-private struct HostSearch: Hashable, Sendable {
+private struct HostSearch: Equatable, Sendable {
     let name: String
     /// Open until there is an answer.
     private(set) var question: DNSQuestion?

@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 /// Where a machine's own knowledge of names is.
-package struct NameSources: Hashable, Sendable {
+package struct NameSources: Sendable {
     /// Asked in place of those of the system; empty: those.
     package var servers: [SocketAddress]
     package var resolverFile: String

@@ -1,7 +1,7 @@
 import Posix
 
 /// What is known of a name. A good answer stays until there is another one, however long that takes.
-package struct NameRecord: Hashable, Sendable {
+package struct NameRecord: Sendable {
     /// Sorted by address.
     package private(set) var endpoints: [DNSEndpoint]
     /// When the last good answer came; nil before the first.
@@ -11,7 +11,7 @@ package struct NameRecord: Hashable, Sendable {
     /// Endpoints that the last answers did not have.
     private var missing: [SocketAddress: Absence] = [:]
 
-    private struct Absence: Hashable, Sendable {
+    private struct Absence: Equatable, Sendable {
         var answers: Int
         var since: Instant
     }

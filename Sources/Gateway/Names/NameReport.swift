@@ -1,7 +1,7 @@
 import Posix
 
 /// How a name does, as the node tells that asks for it.
-package struct NameReport: Hashable, Sendable {
+package struct NameReport: Equatable, Sendable {
     package var name: String
     /// Nil before the first good answer.
     package var answeredAt: WallTime?

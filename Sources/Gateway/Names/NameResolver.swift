@@ -3,7 +3,7 @@ import Posix
 /// Decides when which name server is asked what, and what the answers mean. Pure: time and replies come in, questions to
 /// ask and to give up come out.
 package struct NameResolver: Sendable {
-    package struct Query: Hashable, Sendable {
+    package struct Query: Sendable {
         package var id: UInt64
         package var question: DNSQuestion
         package var server: SocketAddress
@@ -11,7 +11,7 @@ package struct NameResolver: Sendable {
         package var usesTCP: Bool
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Sendable {
         case ask(Query)
         /// Its answer is no longer wanted.
         case abandon(UInt64)

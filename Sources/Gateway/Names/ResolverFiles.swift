@@ -1,7 +1,7 @@
 import Posix
 
 /// Whom to ask, and where names without a dot may be: what resolv.conf(5) says.
-package struct NameServers: Hashable, Sendable {
+package struct NameServers: Sendable {
     package var servers: [SocketAddress]
     /// Without dots at their ends.
     package var search: [String] = []
@@ -41,7 +41,7 @@ package struct NameServers: Hashable, Sendable {
 }
 
 /// Names that this machine knows without a name server: what hosts(5) says.
-package struct HostsFile: Hashable, Sendable {
+package struct HostsFile: Equatable, Sendable {
     private var addresses: [String: [IPAddress]] = [:]
 
     package static let byteLimit = 1 << 20

@@ -6,7 +6,7 @@ import VirtualIP
 ///
 /// Each fact has a tag and a length, so that a program passes over those that it does not know. A released program that knows
 /// no supplement at all ignores the whole note. New facts get a new tag; what a tag means never changes.
-package struct NodeSupplement: Hashable, Sendable {
+package struct NodeSupplement: Equatable, Sendable {
     /// The process that says so: its facts are void once another one runs.
     package var pid: Int32
     /// The newest that the node's program knows, which may be newer than what this one knows.

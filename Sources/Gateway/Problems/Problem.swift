@@ -1,7 +1,7 @@
 import Posix
 
 /// Something that is not as it should be, told as whoever is paged at night needs to read it.
-package struct Problem: Hashable, Sendable {
+package struct Problem: Equatable, Sendable {
     package enum Severity: UInt8, Hashable, Sendable, Comparable, CaseIterable {
         /// Clients notice nothing yet.
         case warning = 1

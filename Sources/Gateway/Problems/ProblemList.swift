@@ -1,7 +1,7 @@
 import Posix
 
 /// What is wrong with one node, each subject once, the worst first and then the oldest.
-package struct ProblemList: Hashable, Sendable {
+package struct ProblemList: Equatable, Sendable {
     package private(set) var all: [Problem] = []
 
     package init() {}

@@ -3,7 +3,7 @@ import TLS
 import VirtualIP
 
 /// What one worker, or all of them together, have done since the start.
-package struct ProxyStatistics: Hashable, Sendable {
+package struct ProxyStatistics: Sendable {
     /// Requests whose head was parsed, the refused ones included.
     package var requests: UInt64 = 0
     /// Final responses by the first digit of their status, from 1xx (tunnels) to 5xx; made here or by a backend.

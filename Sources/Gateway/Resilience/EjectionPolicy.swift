@@ -1,7 +1,7 @@
 import Posix
 
 /// When requests are kept from a backend because of how it answers them, and for how long. Plain memory.
-package struct EjectionPolicy: Hashable, Sendable {
+package struct EjectionPolicy: Equatable, Sendable {
     /// Failed requests in a row that eject a backend, 0…1000; 0 for never.
     package var consecutiveFailures: Int
     /// By how many in a hundred a backend's requests may fail more often than those of the others, 0…100; 0: they
@@ -45,7 +45,7 @@ package struct EjectionPolicy: Hashable, Sendable {
 }
 
 /// Why a backend was ejected.
-package enum EjectionCause: Hashable, Sendable, CustomStringConvertible {
+package enum EjectionCause: Equatable, Sendable, CustomStringConvertible {
     case consecutiveFailures(Int, last: PassiveFailure)
     /// In a hundred, of `requests`.
     case excess(percent: Int, others: Int, requests: Int)

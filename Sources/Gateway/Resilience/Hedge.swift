@@ -1,6 +1,6 @@
 /// A request at two backends: when the second one is asked, and whose answer counts (hedged requests, Dean and Barroso,
 /// "The tail at scale", 2013). Of one request at most one hedge is made.
-package struct Hedge: Hashable, Sendable {
+package struct Hedge: Sendable {
     package enum Phase: UInt8, Sendable, CaseIterable {
         /// Nobody waits for anything.
         case unused
@@ -14,7 +14,7 @@ package struct Hedge: Hashable, Sendable {
         case over
     }
 
-    package enum Event: Hashable, Sendable {
+    package enum Event: Sendable {
         /// The first backend has the whole request.
         case sent
         /// It has had it for as long as it may alone. `mayAsk`: the budget has room, and another backend too.
@@ -31,7 +31,7 @@ package struct Hedge: Hashable, Sendable {
         case ended
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         case none
         /// Report `delayed` after the delay.
         case arm

@@ -1,7 +1,7 @@
 import Posix
 
 /// How much one node asks of an upstream at a time, and how many requests wait when that is reached. Plain memory.
-package struct LoadLimits: Hashable, Sendable {
+package struct LoadLimits: Equatable, Sendable {
     /// Under way at all backends, tunnels included; nil for no limit. Over HTTP/1.1 each has a connection of its own, so
     /// this also limits the connections that are in use.
     package var requests: Int?

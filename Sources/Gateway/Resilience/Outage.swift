@@ -4,8 +4,8 @@ import Posix
 ///
 /// Requests are the probe. One at a time tries, and the first that gets through ends the outage. Those who waited are let
 /// go as answers come, so that a backend which has just started is not met by all of them at once.
-package struct Outage: Hashable, Sendable {
-    package enum Turn: Hashable, Sendable {
+package struct Outage: Sendable {
+    package enum Turn: Equatable, Sendable {
         case tries, waits, fails
     }
 

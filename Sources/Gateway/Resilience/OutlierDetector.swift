@@ -3,9 +3,9 @@ import Posix
 /// Finds the backends of one upstream that answer worse than they should, and says how long each is to be left alone.
 ///
 /// Local to a node: what it sees may be the fault of its own path, and an ejection ends by itself.
-package struct OutlierDetector: Hashable, Sendable {
+package struct OutlierDetector: Sendable {
     /// What has been counted of a backend since it came.
-    package struct Tally: Hashable, Sendable {
+    package struct Tally: Equatable, Sendable {
         /// `BackendSlot.runtimeID`.
         package var backend: UInt32
         package var requests: Int
@@ -18,13 +18,13 @@ package struct OutlierDetector: Hashable, Sendable {
         }
     }
 
-    package struct Ejection: Hashable, Sendable {
+    package struct Ejection: Equatable, Sendable {
         package var backend: UInt32
         package var cause: EjectionCause
         package var until: Instant
     }
 
-    private struct Record: Hashable {
+    private struct Record: Equatable {
         /// Ejections in a row, less one for each `time` that it has served since.
         var ejections = 0
         var until = Instant.zero

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// How traffic itself showed that a backend is not well.
-package enum PassiveFailure: Sendable, Hashable, CustomStringConvertible {
+package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
     case connectRefused
     case connectTimedOut
     case connectFailed(errno: Int32)

@@ -5,8 +5,8 @@ import Posix
 ///
 /// Counts requests and not those under way: fast failures are never many at one time, and would get round a limit on
 /// those. Two halves of `window` are kept, which together slide with an error of half of it.
-package struct RetryBudget: Hashable, Sendable {
-    package struct Settings: Hashable, Sendable {
+package struct RetryBudget: Sendable {
+    package struct Settings: Equatable, Sendable {
         /// Repeated requests in a hundred, 0…100.
         package var percent: Int
         /// What is allowed whatever the percentage gives, 0…1000.

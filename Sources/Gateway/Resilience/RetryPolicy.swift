@@ -2,7 +2,7 @@ import Posix
 
 /// When a request goes to another backend although the one before may have seen it, and how many such requests there
 /// may be. Plain memory: workers read it in place.
-package struct RetryPolicy: Hashable, Sendable {
+package struct RetryPolicy: Equatable, Sendable {
     /// Responses that are not passed on while another backend may do better. Only of idempotent requests.
     package var statuses: StatusSet
     /// The same of gRPC calls that end before their first message. The operator knows that they may be repeated.

@@ -5,7 +5,7 @@ import VirtualIP
 ///
 /// What stands in it is computed from the configuration alone, so that every node reads it alike, after a failover too,
 /// and that nothing has to be remembered.
-package struct StickySessions: Hashable, Sendable {
+package struct StickySessions: Equatable, Sendable {
     package enum SameSite: String, Hashable, Sendable, CaseIterable {
         case lax, strict, none
     }

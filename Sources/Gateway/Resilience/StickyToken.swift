@@ -1,7 +1,7 @@
 import Posix
 
 /// 16 hexadecimal digits in a cookie.
-package struct StickyToken: Hashable, Sendable, CustomStringConvertible {
+package struct StickyToken: Equatable, Sendable, CustomStringConvertible {
     package static let digits = 16
     package var number: UInt64
 

@@ -1,5 +1,5 @@
 /// Requests that wait at one node for room at an upstream, or for a backend that can be reached.
-package struct UpstreamQueue: Hashable, Sendable {
+package struct UpstreamQueue: Equatable, Sendable {
     package var upstream: String
     /// At least one.
     package var waiting: Int

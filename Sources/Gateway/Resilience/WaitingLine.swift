@@ -1,7 +1,7 @@
 /// The requests of one upstream that wait for room or for a backend, over all workers of a node, in the order in which
 /// they came.
 package struct WaitingLine: Sendable {
-    package struct Waiter: Hashable, Sendable {
+    package struct Waiter: Equatable, Sendable {
         package var worker: Int
         package var request: RequestSlot
         /// Different for each wait of a node's upstream, never 0.

@@ -70,7 +70,7 @@ package final class BackendRuntime: Sendable {
 }
 
 /// Why a node sends no new requests to a backend that its upstream calls healthy.
-package enum BackendAvoidance: Hashable, Sendable, CustomStringConvertible {
+package enum BackendAvoidance: Equatable, Sendable, CustomStringConvertible {
     /// It could not be reached just now.
     case suspected(PassiveFailure)
     /// It answered badly.

@@ -23,7 +23,7 @@ package enum BackendSecurity: Hashable, Sendable {
 }
 
 /// The same for all upstreams, as the files of this node are. Upstreams of the same settings share what is made of them.
-package struct BackendSecurities: Hashable, Sendable {
+package struct BackendSecurities: Sendable {
     private let bySettings: [TLSClientSettings: BackendSecurity]
 
     package init(_ bySettings: [TLSClientSettings: BackendSecurity]) { self.bySettings = bySettings }

@@ -2,7 +2,7 @@ import Posix
 import Synchronization
 
 /// What was counted of the requests that one route took, since the route came or the node began.
-package struct RouteMeasures: Hashable, Sendable {
+package struct RouteMeasures: Sendable {
     /// Final responses by the first digit of their status, from 1xx (tunnels) to 5xx; made here or by a backend.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
     /// Requests that ended without a response, mostly because their client had gone.

@@ -1,5 +1,5 @@
 /// The backends, as indices within their upstream, that one request has been sent to of late.
-package struct TriedBackends: Hashable, Sendable {
+package struct TriedBackends: Sendable {
     /// The oldest is forgotten for one more.
     package static let capacity = 16
     private var indices = SIMD16<Int16>(repeating: -1)

@@ -2,7 +2,7 @@ import Posix
 import Synchronization
 
 /// What was counted of the requests that were routed to one upstream, since the upstream came or the node began.
-package struct UpstreamMeasures: Hashable, Sendable {
+package struct UpstreamMeasures: Equatable, Sendable {
     /// Final responses by the first digit of their status, from 1xx (tunnels) to 5xx; made here or by a backend.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
     /// Attempts at a further backend.

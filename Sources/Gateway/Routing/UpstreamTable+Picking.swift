@@ -2,7 +2,7 @@ import Posix
 import Synchronization
 
 /// What is left for a request when no backend takes it in its turn.
-package enum Remainder: Hashable, Sendable {
+package enum Remainder: Equatable, Sendable {
     /// A backend that failed of late, and can be reached.
     case suspected(Int32)
     /// Those that could take it have no room.

@@ -1,7 +1,7 @@
 import Posix
 
 /// What the cluster's nodes together see of one upstream.
-package struct ScalingLoad: Hashable, Sendable {
+package struct ScalingLoad: Sendable {
     /// Requests under way.
     package var activeRequests: Int
     /// The time within which nine of ten responses came in the last second; nil when there were none.
@@ -22,7 +22,7 @@ package struct ScalingLoad: Hashable, Sendable {
 /// all the time for `fall`, and then for the most of it. So neither a peak nor a gap shorter than those changes anything,
 /// and a load that swings asks for what its peaks need. A judge that has just begun, at a new leader, has seen nothing
 /// yet and takes its time anew.
-package struct ScalingJudge: Hashable, Sendable {
+package struct ScalingJudge: Sendable {
     /// Around the target in which latency changes nothing.
     private static let tolerance = 0.1
 
@@ -80,8 +80,8 @@ package struct ScalingJudge: Hashable, Sendable {
 }
 
 /// The least or the greatest of the numbers of the last `span`. It keeps no more entries than there are different numbers.
-struct SlidingExtreme: Hashable, Sendable {
-    private struct Entry: Hashable {
+struct SlidingExtreme: Sendable {
+    private struct Entry: Equatable {
         let at: Instant
         let value: Int
     }

@@ -1,9 +1,9 @@
 import Posix
 
 /// When an upstream asks for more backends, or for fewer.
-package struct ScalingPolicy: Hashable, Sendable {
+package struct ScalingPolicy: Equatable, Sendable {
     /// How much one backend shall bear.
-    package enum Target: Hashable, Sendable {
+    package enum Target: Equatable, Sendable {
         /// Requests under way at once, 1…100 000.
         case requests(Int)
         /// Nine of ten responses come within this time.

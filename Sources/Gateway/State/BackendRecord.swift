@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// What the cluster knows of one backend.
-package struct BackendRecord: Hashable, Sendable {
+package struct BackendRecord: Equatable, Sendable {
     package internal(set) var mode = BackendMode.enabled
     /// At most one of each node, sorted by node; a node without a verdict has none.
     package internal(set) var reports: [HealthReport] = []
@@ -22,7 +22,7 @@ package struct BackendRecord: Hashable, Sendable {
 }
 
 /// One node's own verdict on a backend, up or down.
-package struct HealthReport: Hashable, Sendable {
+package struct HealthReport: Equatable, Sendable {
     package var node: NodeID
     package var verdict: HealthVerdict
     /// When the node came to this verdict.

@@ -1,7 +1,7 @@
 import Posix
 
 /// What was purged from the caches of all nodes. Each node carries out those that it has not seen.
-package struct CachePurges: Hashable, Sendable {
+package struct CachePurges: Equatable, Sendable {
     package enum Limit {
         package static let kept = 64
     }
@@ -27,7 +27,7 @@ package struct CachePurges: Hashable, Sendable {
 }
 
 /// Somebody wants something to be forgotten.
-package struct CachePurgeChange: Hashable, Sendable {
+package struct CachePurgeChange: Equatable, Sendable {
     package var purge: CachePurge
     package var author: String
     package var at: WallTime

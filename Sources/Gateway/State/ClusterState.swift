@@ -5,7 +5,7 @@ import VirtualIP
 /// What the nodes agree on about the gateway: configuration, backends, members, who leads.
 ///
 /// A value type whose `apply` depends on nothing but the state and the command, so equal logs give equal states.
-package struct ClusterState: Hashable, Sendable {
+package struct ClusterState: Equatable, Sendable {
     /// The configuration in force; nil until the first one is applied.
     package internal(set) var configuration: ConfigurationRecord?
     /// Configurations that were in force before, oldest first, for rollback.
@@ -59,7 +59,7 @@ package struct ClusterState: Hashable, Sendable {
 }
 
 /// A configuration that the cluster agreed on.
-package struct ConfigurationRecord: Hashable, Sendable {
+package struct ConfigurationRecord: Equatable, Sendable {
     package var revision: Revision
     /// The JSON5 text as the operator wrote it.
     package var source: String

@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 /// A change to the replicated state. Stamps are the proposer's calendar time and decide nothing.
-package enum Command: Hashable, Sendable {
+package enum Command: Equatable, Sendable {
     case applyConfiguration(ConfigurationChange)
     case setBackendMode(BackendModeChange)
     case reportHealth(HealthReportChange)
@@ -58,7 +58,7 @@ package enum Command: Hashable, Sendable {
 ///
 /// What the state machine has to know of it comes along, so that applying needs no parser: nodes of different
 /// versions can not come to different states.
-package struct ConfigurationChange: Hashable, Sendable {
+package struct ConfigurationChange: Equatable, Sendable {
     /// The JSON5 text as the operator wrote it, comments included.
     package var source: String
     /// Every backend of `source`.
@@ -111,7 +111,7 @@ package struct ConfigurationChange: Hashable, Sendable {
     }
 }
 
-package struct BackendModeChange: Hashable, Sendable {
+package struct BackendModeChange: Equatable, Sendable {
     package var backend: BackendKey
     package var mode: BackendMode
     package var author: String
@@ -126,8 +126,8 @@ package struct BackendModeChange: Hashable, Sendable {
 }
 
 /// What changed in one node's own judgement; a status of `unknown` withdraws the earlier report.
-package struct HealthReportChange: Hashable, Sendable {
-    package struct Change: Hashable, Sendable {
+package struct HealthReportChange: Equatable, Sendable {
+    package struct Change: Equatable, Sendable {
         package var backend: BackendKey
         package var verdict: HealthVerdict
 
@@ -149,7 +149,7 @@ package struct HealthReportChange: Hashable, Sendable {
 }
 
 /// The leader of a term, as it said itself.
-package struct LeaderRecord: Hashable, Sendable {
+package struct LeaderRecord: Equatable, Sendable {
     package var node: NodeID
     package var term: Term
     package var at: WallTime
@@ -162,7 +162,7 @@ package struct LeaderRecord: Hashable, Sendable {
 }
 
 /// Who holds the virtual addresses, as the holder said itself. The lease decides, this record only tells.
-package struct VirtualAddressRecord: Hashable, Sendable {
+package struct VirtualAddressRecord: Equatable, Sendable {
     /// nil: given back.
     package var holder: NodeID?
     package var term: Term
@@ -176,7 +176,7 @@ package struct VirtualAddressRecord: Hashable, Sendable {
 }
 
 /// What a node says of itself.
-package struct MemberRecord: Hashable, Sendable {
+package struct MemberRecord: Equatable, Sendable {
     package var id: NodeID
     package var name: String
     package var raft: String

@@ -1,7 +1,7 @@
 import Posix
 
 /// Counts the configurations that the cluster has agreed on; the first one is 1.
-package struct Revision: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct Revision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
     /// No configuration has been agreed on yet.
@@ -50,7 +50,7 @@ package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
 }
 
 /// A judgement on a backend and the reason for it, such as `connect refused` or `status 503`.
-package struct HealthVerdict: Hashable, Sendable {
+package struct HealthVerdict: Equatable, Sendable {
     package var status: HealthStatus
     /// For people; cut off at `Command.Limit.reasonBytes`.
     package var reason: String

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// The last things that happened to the cluster, oldest first.
-package struct Journal: Hashable, Sendable {
+package struct Journal: Equatable, Sendable {
     package internal(set) var entries: [JournalEntry] = []
     /// The number of the next entry.
     package internal(set) var nextSequence: UInt64 = 1
@@ -27,7 +27,7 @@ package struct Journal: Hashable, Sendable {
     }
 }
 
-package struct JournalEntry: Hashable, Sendable {
+package struct JournalEntry: Equatable, Sendable {
     /// Rises by one with each entry of the cluster's life, so a reader can ask for what came after.
     package var sequence: UInt64
     /// The proposer's calendar time.
@@ -35,7 +35,7 @@ package struct JournalEntry: Hashable, Sendable {
     package var event: JournalEvent
 }
 
-package enum JournalEvent: Hashable, Sendable, CustomStringConvertible {
+package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case leaderElected(NodeID, term: Term)
     case virtualAddressesTaken(by: NodeID, term: Term)
     case virtualAddressesReleased(term: Term)

@@ -1,7 +1,7 @@
 import Raft
 
 /// What applying a command came to. The same on every node.
-package enum Outcome: Hashable, Sendable {
+package enum Outcome: Equatable, Sendable {
     case applied
     /// A configuration was applied and has this revision.
     case configured(Revision)
@@ -14,7 +14,7 @@ package enum Outcome: Hashable, Sendable {
 }
 
 /// Why a command changed nothing.
-package enum Refusal: Error, Hashable, Sendable, CustomStringConvertible {
+package enum Refusal: Error, Equatable, Sendable, CustomStringConvertible {
     case revisionConflict(expected: Revision, current: Revision)
     /// The key is not as the change expects; its revision, nil where there is no such key.
     case keyConflict(KeyName, current: KeyRevision?)

@@ -1,14 +1,14 @@
 import Posix
 
 /// Everything that the nodes agree on: what the gateway serves and who serves it, and the keys beside it.
-package struct ReplicatedState: Hashable, Sendable {
+package struct ReplicatedState: Equatable, Sendable {
     package var cluster = ClusterState()
     package var keys = KeySpace()
 
     package init() {}
 
     /// One entry of the replicated log.
-    package enum Change: Hashable, Sendable {
+    package enum Change: Equatable, Sendable {
         case cluster(Command)
         case key(KeyChange)
     }

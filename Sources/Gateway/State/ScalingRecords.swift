@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// How many backends an upstream asks for, as the cluster has agreed on.
-package struct ScalingRecord: Hashable, Sendable {
+package struct ScalingRecord: Equatable, Sendable {
     package var desired: Int
     /// Rises by one with each decision of the cluster's life, whatever the upstream.
     package var number: UInt64
@@ -21,7 +21,7 @@ package struct ScalingRecord: Hashable, Sendable {
     }
 }
 
-package struct ScalingHookResult: Hashable, Sendable {
+package struct ScalingHookResult: Equatable, Sendable {
     package var hasSucceeded: Bool
     /// For people; at most `Command.Limit.reasonBytes`.
     package var text: String
@@ -33,7 +33,7 @@ package struct ScalingHookResult: Hashable, Sendable {
 }
 
 /// By upstream.
-package struct ScalingRecords: Hashable, Sendable {
+package struct ScalingRecords: Equatable, Sendable {
     package internal(set) var entries: [String: ScalingRecord] = [:]
     /// Of the last decision; 0 before the first.
     package internal(set) var number: UInt64 = 0
@@ -42,7 +42,7 @@ package struct ScalingRecords: Hashable, Sendable {
 }
 
 /// A leader has decided. It counts only if no other decision was made since the one that it knew.
-package struct ScalingDecision: Hashable, Sendable {
+package struct ScalingDecision: Equatable, Sendable {
     package var upstream: String
     package var desired: Int
     /// The number of the decision that this one replaces, 0 for the first.
@@ -60,7 +60,7 @@ package struct ScalingDecision: Hashable, Sendable {
 }
 
 /// The hook has run for a decision.
-package struct ScalingAcknowledgement: Hashable, Sendable {
+package struct ScalingAcknowledgement: Equatable, Sendable {
     package var upstream: String
     package var number: UInt64
     package var result: ScalingHookResult

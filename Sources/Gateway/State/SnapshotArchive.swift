@@ -6,7 +6,7 @@ import Raft
 ///     gwnode snapshot 1 · lines of `key value` · a line with their checksum · the state
 ///
 /// The head is text, so `head` shows what a file is.
-package struct SnapshotArchive: Hashable, Sendable {
+package struct SnapshotArchive: Equatable, Sendable {
     package var cluster: String
     /// When and by which node it was taken.
     package var takenAt: String
@@ -104,7 +104,7 @@ package struct SnapshotArchive: Hashable, Sendable {
     }
 
     /// Why a file is no archive, and what would be right.
-    package struct Fault: Error, Hashable, Sendable, CustomStringConvertible {
+    package struct Fault: Error, Sendable, CustomStringConvertible {
         package let description: String
         init(_ description: String) { self.description = description }
     }

@@ -2,8 +2,8 @@ import Posix
 import TLS
 
 /// The keys of session tickets, the same on every node: a client resumes its session wherever it comes to.
-package struct TicketKeyring: Hashable, Sendable {
-    package struct Entry: Hashable, Sendable {
+package struct TicketKeyring: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
         package var key: TicketKey
         package var at: WallTime
 

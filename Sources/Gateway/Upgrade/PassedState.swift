@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 /// From where the new process goes on.
-package struct PassedState: Hashable, Sendable, BinaryCodable {
+package struct PassedState: Equatable, Sendable, BinaryCodable {
     package var continuation: Continuation?
     /// The node knew a leader and, as one, had a quorum.
     package var hadQuorum: Bool

@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 /// What two processes of a node say to each other while one takes the other's place, each in one datagram.
-package enum UpgradeMessage: Hashable, Sendable {
+package enum UpgradeMessage: Equatable, Sendable {
     // Of the new process.
     case hello(pid: Int32)
     case prepared(version: String)

@@ -3,14 +3,14 @@ import Raft
 import VirtualIP
 
 /// The old process sends this offer. The new process takes over only if it is compatible with it.
-package struct UpgradeOffer: Hashable, Sendable, BinaryCodable {
+package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// What no other process of the node can change, each with its name in the node file.
     package var fixed: [Setting]
     package var workers: UInt32
     /// `GuardOrder.version` of the guard that is handed over; 0 for none.
     package var guardVersion: UInt8
 
-    package struct Setting: Hashable, Sendable {
+    package struct Setting: Equatable, Sendable {
         package var name: String
         package var value: String
     }

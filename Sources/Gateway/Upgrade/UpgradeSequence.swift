@@ -5,14 +5,14 @@ import Posix
 /// Up to `suspend` nothing has changed, and whatever goes wrong ends the new process and nothing else. After it the
 /// former process does not run consensus any more; a new process that fails then is replaced by one of the former
 /// program, which gets the same. That may go on with the lease only as long as no other process has begun to.
-package struct UpgradeSequence: Hashable, Sendable {
-    package enum Candidate: Hashable, Sendable {
+package struct UpgradeSequence: Sendable {
+    package enum Candidate: Equatable, Sendable {
         case new
         /// A process of the program that has run so far.
         case former
     }
 
-    package enum Event: Hashable, Sendable {
+    package enum Event: Sendable {
         case started
         case notStarted(String)
         /// It has read its configuration and is ready to take over.
@@ -34,7 +34,7 @@ package struct UpgradeSequence: Hashable, Sendable {
         case timeIsOver
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         case start(Candidate)
         case askForTime
         case suspend
@@ -45,7 +45,7 @@ package struct UpgradeSequence: Hashable, Sendable {
         case conclude(Outcome)
     }
 
-    package enum Outcome: Hashable, Sendable {
+    package enum Outcome: Equatable, Sendable {
         case upgraded(version: String)
         /// Everything is as it was.
         case kept(because: String)
@@ -55,7 +55,7 @@ package struct UpgradeSequence: Hashable, Sendable {
         case failed(because: String)
     }
 
-    private enum Stage: Hashable, Sendable {
+    private enum Stage: Equatable, Sendable {
         case starting, preparing, asking, suspending, switching, proving, over
 
         /// What the candidate did not do in time.

@@ -1,5 +1,5 @@
 /// Why bytes are not what they should be, and where.
-package enum DecodingFault: Error, Hashable, Sendable, CustomStringConvertible {
+package enum DecodingFault: Error, Equatable, Sendable, CustomStringConvertible {
     /// Written by a newer version of gwnode.
     case unknownVersion(UInt8)
     case unknownLevel(UInt8)

@@ -109,7 +109,7 @@ package final class RepairedSocket {
     }
 
     /// What the kernel tells of a connection only under repair.
-    package struct Position: Hashable, Sendable {
+    package struct Position: Sendable {
         /// The next sequence numbers.
         package var send: UInt32
         package var receive: UInt32

@@ -2,7 +2,7 @@
 ///
 /// Taken by `RepairedSocket.capture` and brought back to life by `RepairedSocket.restore`. Sequence numbers are those
 /// of RFC 9293, and go round.
-package struct TCPConnectionImage: Hashable, Sendable {
+package struct TCPConnectionImage: Equatable, Sendable {
     /// Bytes of either direction that are carried along; a connection with more is not moved.
     package static let queueLimit = 1 << 20
 
@@ -38,7 +38,7 @@ package struct TCPConnectionImage: Hashable, Sendable {
     }
 
     /// As `struct tcp_repair_window` of the kernel names them.
-    package struct Windows: Hashable, Sendable {
+    package struct Windows: Equatable, Sendable {
         package var sendWL1: UInt32
         package var send: UInt32
         package var largest: UInt32

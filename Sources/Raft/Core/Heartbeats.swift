@@ -1,7 +1,7 @@
 import Posix
 
 /// A heartbeat that lends nothing, or the answer of a node that borrows nothing: nearly all that nodes say.
-package struct PlainHeartbeat: Hashable, Sendable {
+package struct PlainHeartbeat: Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
     /// What the leader has committed; in an answer, through where the follower's log is durable and matches.
@@ -28,7 +28,7 @@ extension HeartbeatReply {
 /// To be called while `ready()` has nothing to do.
 extension Raft {
     /// What moves on with each heartbeat.
-    package struct Pulse: Hashable, Sendable {
+    package struct Pulse: Sendable {
         package var lease: Lease?
         /// When `tick` wants to be called at the latest.
         package var deadline: Instant

@@ -25,7 +25,7 @@ package enum Message: Hashable, Sendable {
     case readReply(ReadReply)
 
     /// Bulk messages travel on a connection of their own, so that no heartbeat waits behind them.
-    package enum Lane: Hashable, Sendable {
+    package enum Lane: Equatable, Sendable {
         case control
         case bulk
     }

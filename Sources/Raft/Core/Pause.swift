@@ -15,8 +15,8 @@ struct LeasePromise: Hashable, Sendable {
 }
 
 /// What another process of the same node needs besides the disk, to go on as if nothing had happened.
-package struct Continuation: Hashable, Sendable {
-    package struct Leading: Hashable, Sendable {
+package struct Continuation: Equatable, Sendable {
+    package struct Leading: Equatable, Sendable {
         package var heartbeats: UInt64
         package var claimableFrom: Instant
         package var longLease: Instant

@@ -111,7 +111,7 @@ package enum ReadFailure: Error, Hashable, Sendable {
 }
 
 /// What a node finds on its disk at start.
-package struct RecoveredState: Hashable, Sendable {
+package struct RecoveredState: Sendable {
     package var hardState: HardState
     package var snapshot: Snapshot?
     /// Without gap. Those that the snapshot covers may be there or not.

@@ -73,7 +73,7 @@ package struct Timing: Hashable, Sendable {
     /// The same for a long lease.
     package var pauseGuard: Nanoseconds { pause * 103 / 100 + margin }
 
-    package enum Fault: Error, Hashable, Sendable {
+    package enum Fault: Error, Equatable, Sendable {
         /// heartbeat · 2 > lease: one lost heartbeat would end the lease.
         case heartbeatTooLongForLease
         /// leaseGuard ≥ electionMinimum: voters would campaign while they have to refuse votes.

@@ -1,7 +1,7 @@
 import Posix
 
 /// What a node does in its term.
-package enum Role: Hashable, Sendable {
+package enum Role: Equatable, Sendable {
     case follower
     /// Asks whether it would win, without disturbing anyone.
     case preCandidate
@@ -10,7 +10,7 @@ package enum Role: Hashable, Sendable {
 }
 
 /// The right to act alone, for instance to hold an address or to answer reads.
-package struct Lease: Hashable, Sendable {
+package struct Lease: Equatable, Sendable {
     package var term: Term
     /// On this node's clock. Has to be compared with the present at each use.
     package var validUntil: Instant
@@ -27,7 +27,7 @@ package struct Lease: Hashable, Sendable {
 }
 
 /// A copy of what the outside may want to know of the core.
-package struct Status: Hashable, Sendable {
+package struct Status: Sendable {
     package var id: NodeID
     package var role: Role
     package var term: Term
@@ -59,7 +59,7 @@ package struct Status: Hashable, Sendable {
     package var isMember: Bool { committedMembership.contains(id) }
 }
 
-package struct PeerStatus: Hashable, Sendable {
+package struct PeerStatus: Sendable {
     package var id: NodeID
     /// Through here the peer's log is durable and matches.
     package var matched: LogIndex
@@ -100,7 +100,7 @@ package struct PeerStatus: Hashable, Sendable {
 }
 
 /// What concerns rights that others have.
-package struct LendingStatus: Hashable, Sendable {
+package struct LendingStatus: Sendable {
     /// Everything that was committed in earlier terms is applied here; at a leader.
     package var knowsState: Bool
     /// Everything that was in the log at the start is applied here.
@@ -120,7 +120,7 @@ package struct LendingStatus: Hashable, Sendable {
 }
 
 /// An operator's wish for another set of members.
-package enum MembershipChange: Hashable, Sendable {
+package enum MembershipChange: Equatable, Sendable {
     case addLearner(NodeID)
     /// The node follows as a learner and becomes a voter by itself once it has caught up.
     case addVoter(NodeID)
@@ -129,7 +129,7 @@ package enum MembershipChange: Hashable, Sendable {
     case remove(NodeID)
 }
 
-package enum MembershipRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+package enum MembershipRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
     /// Another change is not finished, or no entry of this term is committed yet: retry soon.
     case changeUnderWay
@@ -154,7 +154,7 @@ package enum MembershipRefusal: Error, Hashable, Sendable, CustomStringConvertib
     }
 }
 
-package enum TransferRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+package enum TransferRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
     case alreadyUnderWay
     /// No voter other than this node, or the named one is not a voter.

@@ -1,7 +1,7 @@
 import Posix
 
 /// Something that keeps a node from its part in the cluster, for people.
-package struct Complaint: Hashable, Sendable {
+package struct Complaint: Equatable, Sendable {
     /// The same for as long as the same thing is wrong.
     package var subject: String
     /// Changes are refused, or the next failure will be noticed; otherwise there is time.

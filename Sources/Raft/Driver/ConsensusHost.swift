@@ -32,14 +32,14 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
 }
 
 /// A committed command that this program does not know.
-package struct UnreadableEntry: Error, Hashable, Sendable, CustomStringConvertible {
+package struct UnreadableEntry: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }
 }
 
 /// A state that can not be taken over.
-package struct RestoreFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package struct RestoreFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// Why a node did not start, or ended by itself.
-package enum RaftNodeError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible {
     case storage(StorageError)
     case system(SystemError)
     case timing(Timing.Fault)
@@ -31,7 +31,7 @@ package enum RaftNodeError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 /// Why a proposal has no outcome.
-package enum ProposalError: Error, Hashable, Sendable {
+package enum ProposalError: Error, Equatable, Sendable {
     /// No leader took it. It was not appended: retrying is safe.
     case noLeader
     /// Too much waits already. It was not appended.
@@ -48,7 +48,7 @@ package enum ProposalError: Error, Hashable, Sendable {
 }
 
 /// Why a linearizable read is not possible now.
-package enum ReadError: Error, Hashable, Sendable {
+package enum ReadError: Error, Equatable, Sendable {
     case noLeader
     case overloaded
     case timedOut

@@ -52,7 +52,7 @@ package struct PassedRaft: Sendable {
 }
 
 /// When the applied state is saved so that the log before it can go.
-package struct SnapshotPolicy: Hashable, Sendable {
+package struct SnapshotPolicy: Sendable {
     /// Entries applied since the last snapshot.
     package var entries: UInt64 = 10_000
     /// Bytes of commands applied since the last snapshot.
@@ -61,7 +61,7 @@ package struct SnapshotPolicy: Hashable, Sendable {
 }
 
 /// Where another node is reached.
-package struct PeerAddress: Hashable, Sendable {
+package struct PeerAddress: Equatable, Sendable {
     package var id: NodeID
     /// `IPv4:port`, `[IPv6]:port` or `name:port`. Names are resolved anew at each attempt to connect.
     package var address: String

@@ -1,12 +1,12 @@
 import Posix
 
 /// A node's view of itself and its peers, as of the end of one turn of its loop.
-package struct RaftStatus: Hashable, Sendable {
+package struct RaftStatus: Sendable {
     package var at: Instant
     package var raft: Status
     package var peers: [Peer]
 
-    package struct Peer: Hashable, Sendable {
+    package struct Peer: Sendable {
         package var id: NodeID
         package var address: String
         /// Nil while its name is not resolved.

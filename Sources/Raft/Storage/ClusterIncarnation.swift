@@ -1,7 +1,7 @@
 /// Which life of a cluster it is, when it is not the one it was founded with: a restore from a snapshot and a cluster
 /// forced anew from one node begin another. Nodes of two of them never talk Raft to each other, so that whoever comes
 /// back with the data of an earlier one can neither join nor outvote.
-package struct ClusterIncarnation: Hashable, Sendable, CustomStringConvertible {
+package struct ClusterIncarnation: Equatable, Sendable, CustomStringConvertible {
     /// Not 0.
     package let number: UInt64
 

@@ -1,5 +1,5 @@
 /// What a disk can still take, in bytes.
-package struct DiskRoom: Hashable, Sendable {
+package struct DiskRoom: Sendable {
     /// Batches of the log; `max` while nobody needs to count.
     package var log: Int
     /// New files.

@@ -1,7 +1,7 @@
 import Posix
 
 /// What the write-ahead log holds, in the order in which it was written.
-package enum LogRecord: Hashable, Sendable {
+package enum LogRecord: Sendable {
     case hardState(HardState)
     /// Takes the place of whatever the log held from this entry's index on.
     case entry(Entry)

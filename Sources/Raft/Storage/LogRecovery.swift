@@ -2,7 +2,7 @@ import Posix
 
 /// Reads what the segments of a write-ahead log say, and where writing goes on.
 struct LogRecovery {
-    struct Segment: Hashable, Sendable {
+    struct Segment: Sendable {
         var number: UInt64
         /// The highest log position its records speak of.
         var reach: LogIndex

@@ -41,7 +41,7 @@ package struct LogReplay {
     }
 
     /// How the log goes on after the snapshot that was found with it.
-    package enum Continuation: Hashable, Sendable {
+    package enum Continuation: Sendable {
         case entries([Entry])
         /// The log is from before the snapshot was installed: none of it counts, and it has to be reset.
         case reset

@@ -1,7 +1,7 @@
 import Posix
 
 /// Whose data a data directory holds; the file `identity` in it.
-package struct NodeIdentity: Hashable, Sendable {
+package struct NodeIdentity: Sendable {
     package var cluster: String
     package var node: NodeID
     /// Drawn when the directory was made. The peers remember it, so that a node which lost its disk, and with it

@@ -2,8 +2,8 @@ import Posix
 
 /// What this node remembers of the others' data directories, so that one that was set back is not taken for what it was;
 /// the file `peer-starts`.
-package struct PeerMemory: Hashable, Sendable {
-    package struct Entry: Hashable, Sendable {
+package struct PeerMemory: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
         /// Of the directory.
         package var incarnation: UInt64
         package var start: StartHistory.Start
@@ -18,7 +18,7 @@ package struct PeerMemory: Hashable, Sendable {
 
     package init() {}
 
-    package enum Verdict: Hashable, Sendable {
+    package enum Verdict: Equatable, Sendable {
         case known
         /// Taken down: the memory has to be saved.
         case news

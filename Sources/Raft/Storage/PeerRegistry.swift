@@ -2,7 +2,7 @@ import Posix
 
 /// Whom this node belongs with: the incarnation of the cluster, and those of the other nodes as they were first met;
 /// the file `peers` in the data directory.
-package struct PeerRegistry: Hashable, Sendable {
+package struct PeerRegistry: Equatable, Sendable {
     /// nil for the cluster as it was founded.
     package var cluster: ClusterIncarnation?
     package private(set) var incarnations: [NodeID: UInt64]
@@ -16,7 +16,7 @@ package struct PeerRegistry: Hashable, Sendable {
         self.cluster = cluster
     }
 
-    package enum Verdict: Hashable, Sendable {
+    package enum Verdict: Sendable {
         case known
         /// Met for the first time and taken down: the registry has to be saved.
         case new

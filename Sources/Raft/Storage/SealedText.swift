@@ -2,8 +2,8 @@ import Posix
 
 /// A small file that people can read and that notices when a byte of it changed: a title, lines of `key value`, and a
 /// last line with the checksum of all before.
-package struct SealedText: Hashable, Sendable {
-    package struct Line: Hashable, Sendable {
+package struct SealedText: Sendable {
+    package struct Line: Sendable {
         package var key: String
         package var value: String
 

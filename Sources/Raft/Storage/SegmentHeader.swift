@@ -4,7 +4,7 @@ import Posix
 ///
 /// A segment gets its name only after its header is durable, so a header that does not check is damage, never a
 /// torn write. It also seals its predecessor: where that one ends is fixed from now on.
-struct SegmentHeader: Hashable, Sendable {
+struct SegmentHeader: Sendable {
     static let size = 48
     private static let magic: UInt64 = 0x314C_4157_4E57_4721  // "!GWNWAL1" in the file
     private static let version: UInt32 = 1

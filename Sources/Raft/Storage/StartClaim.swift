@@ -2,7 +2,7 @@ import Posix
 
 /// What a node says first on each connection that it dialled: from which starts and up to where its data goes on. It travels
 /// as a note, which programs that do not know it leave unread.
-package struct StartClaim: Hashable, Sendable {
+package struct StartClaim: Equatable, Sendable {
     package var history: StartHistory
     /// The last entry of its log.
     package var last: LogIndex

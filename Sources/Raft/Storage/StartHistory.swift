@@ -4,7 +4,7 @@ import Posix
 ///
 /// The peers remember the newest one that they met. A directory that was set back to an older copy does not have it, and
 /// what was acknowledged since is gone.
-package struct StartHistory: Hashable, Sendable {
+package struct StartHistory: Equatable, Sendable {
     /// Newest last.
     package private(set) var marks: [UInt64]
     /// Of all starts there were, the kept ones included.
@@ -23,7 +23,7 @@ package struct StartHistory: Hashable, Sendable {
     }
 
     /// One start, as others remember it.
-    package struct Start: Hashable, Sendable {
+    package struct Start: Equatable, Sendable {
         package var number: UInt64
         package var mark: UInt64
 

@@ -1,7 +1,7 @@
 import Posix
 
 /// Why storage can not go on. None of them is retried: the node stops, and a person decides.
-package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A file operation failed. After a failed write or sync nothing is written any more, for the kernel may have
     /// dropped what it could not write (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     case system(SystemError)

@@ -1,7 +1,7 @@
 /// How a node names its cluster to others: `web` as founded, `web@5f3a` in a later incarnation, `web@?` while it has
 /// nothing of the cluster yet and takes the incarnation of whoever greets it. A cluster's name has no `@` in it.
-package struct ClusterTitle: Hashable, Sendable, CustomStringConvertible {
-    package enum Life: Hashable, Sendable {
+package struct ClusterTitle: Sendable, CustomStringConvertible {
+    package enum Life: Equatable, Sendable {
         case founding
         case later(ClusterIncarnation)
         /// Of a node that joins and has neither voted nor stored anything.

@@ -5,7 +5,7 @@ import TLS
 
 /// One open socket to another node, whichever end dialled.
 final class Connection {
-    enum Purpose: Hashable {
+    enum Purpose: Equatable {
         /// This node dialled: Raft's messages go out here, only the answer to the greeting comes in.
         case dialed(NodeID, Message.Lane)
         /// The other end dialled and has not greeted yet.
@@ -14,7 +14,7 @@ final class Connection {
         case accepted(NodeID, Message.Lane)
     }
 
-    enum Phase: Hashable {
+    enum Phase: Equatable {
         case connecting
         /// The handshake of TLS.
         case securing
@@ -86,7 +86,7 @@ final class Connection {
         }
     }
 
-    enum ReadResult: Equatable {
+    enum ReadResult {
         case open
         case closed
         case failed(SystemError)

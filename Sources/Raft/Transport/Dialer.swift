@@ -1,8 +1,8 @@
 import Posix
 
 /// One lane to one peer, as the end that dials sees it: pure state, without sockets.
-package struct Dialer: Hashable {
-    package enum State: Hashable {
+package struct Dialer {
+    package enum State: Equatable {
         case waiting(until: Instant)
         case resolving
         /// A connection is being made or greeted.

@@ -4,7 +4,7 @@ import Posix
 ///
 /// The end that dialled says hello; the other welcomes it, or refuses it with a reason and closes. Raft's messages
 /// flow only from the end that dialled.
-package struct Hello: Hashable, Sendable {
+package struct Hello: Equatable, Sendable {
     package static let clusterNameBytes = 128
     static let magic: UInt64 = 0x3154_4652_5747_5721  // "!WGWRFT1" on the wire
     package static let version: UInt16 = 1
@@ -26,7 +26,7 @@ package struct Hello: Hashable, Sendable {
 }
 
 /// "You are talking to this node."
-package struct Welcome: Hashable, Sendable {
+package struct Welcome: Equatable, Sendable {
     package var from: NodeID
     package var incarnation: UInt64
 
@@ -37,7 +37,7 @@ package struct Welcome: Hashable, Sendable {
 }
 
 /// The body of a frame.
-package enum FrameBody: Hashable, Sendable {
+package enum FrameBody: Equatable, Sendable {
     case hello(Hello)
     case welcome(Welcome)
     /// Why the connection is about to be closed, for the log of the end that dialled.

@@ -4,7 +4,7 @@ import Posix
 
 /// A plain heartbeat, or an answer to one, as it travels. Both are alike but for one byte, so they are written and read as a
 /// whole and need no memory of their own. The codec of all messages makes the same bytes of them.
-package struct PlainFrame: Hashable {
+package struct PlainFrame {
     package var heartbeat: PlainHeartbeat
     package var isAnswer: Bool
 

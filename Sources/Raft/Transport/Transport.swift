@@ -196,7 +196,7 @@ package final class Transport {
     }
 
     /// When in a turn the events of a connection are handled.
-    package enum Order: Hashable, Sendable {
+    package enum Order: Equatable, Sendable {
         case control
         /// When all control lanes have been read.
         case bulk
@@ -247,7 +247,7 @@ package final class Transport {
         return taken
     }
 
-    package struct PeerState: Hashable, Sendable {
+    package struct PeerState: Sendable {
         package var id: NodeID
         package var address: String
         package var resolved: SocketAddress?

@@ -1,5 +1,5 @@
 /// Which certificate answers for which name of a client (RFC 6066, section 3; RFC 6125, section 6.4.3).
-package struct ServerNames: Hashable, Sendable {
+package struct ServerNames: Sendable {
     private var exact: [String: Int] = [:]
     /// By what follows `*.`.
     private var wildcards: [String: Int] = [:]

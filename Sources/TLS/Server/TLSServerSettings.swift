@@ -1,7 +1,7 @@
 import COpenSSL
 
 /// How a listener secures its clients' connections. Files are named, and read on each node.
-package struct TLSServerSettings: Hashable, Sendable {
+package struct TLSServerSettings: Equatable, Sendable {
     package enum MinimumVersion: String, CaseIterable, Sendable {
         case tls12 = "1.2"
         case tls13 = "1.3"
@@ -40,7 +40,7 @@ package struct TLSServerSettings: Hashable, Sendable {
         }
     }
 
-    package struct ClientCertificates: Hashable, Sendable {
+    package struct ClientCertificates: Equatable, Sendable {
         package enum Mode: String, CaseIterable, Sendable {
             case optional
             case required

@@ -4,7 +4,7 @@ import Posix
 import Synchronization
 
 /// A key that session tickets are encrypted with (RFC 5077, section 4).
-package struct TicketKey: Hashable, Sendable {
+package struct TicketKey: Equatable, Sendable {
     package static let byteCount = 80
     fileprivate static let nameBytes = 16
     private static let cipherBytes = 32

@@ -4,7 +4,7 @@ import Posix
 
 /// Why this side came to no secured connection with a server that it dialled. In the words of a status: `it` is the
 /// server.
-package enum ServerFault: Hashable, Sendable, CustomStringConvertible {
+package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
     case noTLS
     /// It closed the connection before the handshake was over.
     case closed

@@ -39,7 +39,7 @@ extension AddressKeeper {
 }
 
 /// Which of the configured addresses a node is to hold by its lease.
-package enum AddressShare: Hashable, Sendable {
+package enum AddressShare: Equatable, Sendable {
     case all
     /// The leader's, where some are lent.
     case own([IPAddress])
@@ -63,7 +63,7 @@ package enum AddressShare: Hashable, Sendable {
 }
 
 /// The result of one turn.
-package struct AddressTurn: Hashable, Sendable {
+package struct AddressTurn: Sendable {
     /// When the next turn is due at the latest.
     package var nextDeadline: Instant
     /// Set when this node should give up leadership.

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// What is wrong with one virtual address at the node that is to hold it.
-package struct AddressTrouble: Hashable, Sendable {
+package struct AddressTrouble: Equatable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable {
         /// This machine can not hold it.
         case refused = 1

@@ -2,7 +2,7 @@ import Posix
 
 /// Paces resignations: while resigning does not help, because no node can hold the addresses, the cluster shall still
 /// have a leader for its other work. Likewise the attempts to hold an address that this node can not hold.
-package struct Resignations: Hashable, Sendable {
+package struct Resignations: Equatable, Sendable {
     /// The least time between two resignations. It doubles up to `longestPause`, and begins anew after twice that.
     package static let shortestPause = Nanoseconds.seconds(1)
     package static let longestPause = Nanoseconds.seconds(5)

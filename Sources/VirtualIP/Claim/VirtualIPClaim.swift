@@ -10,12 +10,12 @@ import Raft
 /// - One address that can not be held takes no other along: it is tried again from time to time.
 /// - Resignations get rare while no node can hold the addresses for long: see `Resignations`.
 /// - An address is announced twice when it is claimed and again after `announcementOffsets`.
-package struct VirtualIPClaim: Hashable, Sendable {
+package struct VirtualIPClaim: Equatable, Sendable {
     /// Of one cluster.
     package static let addressLimit = 16
 
     /// What the decision depends on, as it is at `now`.
-    package struct Conditions: Hashable, Sendable {
+    package struct Conditions: Sendable {
         package var now: Instant
         /// Nil when this node does not lead.
         package var lease: Lease?
@@ -39,7 +39,7 @@ package struct VirtualIPClaim: Hashable, Sendable {
     }
 
     /// How the addresses came to this node.
-    package enum Tenure: Hashable, Sendable {
+    package enum Tenure: Equatable, Sendable {
         /// With leadership, all of them.
         case sole
         /// With leadership, as far as they are not lent.
@@ -48,7 +48,7 @@ package struct VirtualIPClaim: Hashable, Sendable {
         case borrowed
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         case claim(IPAddress)
         case announce(IPAddress)
         case release(IPAddress, because: Reason)
@@ -86,7 +86,7 @@ package struct VirtualIPClaim: Hashable, Sendable {
     package static let announcementOffsets: [Nanoseconds] = [
         .milliseconds(20), .milliseconds(100), .milliseconds(1000),
     ]
-    private struct Release: Hashable, Sendable {
+    private struct Release: Equatable, Sendable {
         var term: Term
         var reason: Reason
     }

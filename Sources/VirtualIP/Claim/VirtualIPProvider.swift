@@ -83,7 +83,7 @@ package enum Fence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvert
 }
 
 /// Why a provider could not do its work, and what the operator can do about it.
-package struct VirtualIPError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
     package let what: String
     package let cure: String
 

@@ -8,7 +8,7 @@ import Raft
 ///   somebody always holds the addresses.
 /// - The addresses leave a node at most once in `movePause` for this reason, whichever node it was.
 /// - Nothing ever moves back: a node that is as fit as the others again waits until it is needed.
-package struct FitnessJudge: Hashable, Sendable {
+package struct FitnessJudge: Sendable {
     package static let patience = Nanoseconds.seconds(3)
     package static let movePause = Nanoseconds.seconds(300)
 

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// What keeps a node that is alive from serving clients: the fewer, the fitter. The first that differs decides.
-package struct Shortcomings: Hashable, Sendable, Comparable, CustomStringConvertible {
+package struct Shortcomings: Sendable, Comparable, CustomStringConvertible {
     /// Ports for clients that it could not open, because another program has them, say.
     package var closedPorts: Int
     /// Upstreams of which it reaches no backend, while others do.

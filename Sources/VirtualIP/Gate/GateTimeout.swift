@@ -4,7 +4,7 @@ import Posix
 ///
 /// A pure core. The kernel counts a timeout from when it carries the order out, in ticks of its own clock: less than one
 /// becomes one, and the last one is cut short.
-package struct GateTimeout: Hashable, Sendable {
+package struct GateTimeout: Sendable {
     /// With longer ticks (Linux with HZ=100) a permit would take most of a lease.
     private static let longestTick = Nanoseconds.milliseconds(5)
     private static let shortestPermit = Nanoseconds.milliseconds(4)

@@ -1,6 +1,6 @@
 /// Which process a guard is, and of which version its program. It may be older than its gateway's: an upgrade leaves the
 /// guard as it is.
-package struct GuardIdentity: Codable, Hashable, Sendable {
+package struct GuardIdentity: Codable, Equatable, Sendable {
     package static let versionBytes = 64
 
     package var pid: Int32

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// What the gateway tells its guard: always everything that has changed, numbered, each in one datagram.
-package struct GuardOrder: Hashable, Sendable {
+package struct GuardOrder: Equatable, Sendable {
     /// Of orders and reports, raised with every change of them: a guard outlives the gateway that started it when that
     /// one is upgraded.
     package static let version: UInt8 = 3
@@ -92,7 +92,7 @@ package struct GuardOrder: Hashable, Sendable {
 }
 
 /// The other nodes, as a guard tells them of a release.
-package struct Witnesses: Hashable, Sendable {
+package struct Witnesses: Equatable, Sendable {
     /// Who tells.
     package var node: NodeID
     package var key: NoticeKey
@@ -106,7 +106,7 @@ package struct Witnesses: Hashable, Sendable {
 }
 
 /// What the guard says at its start, after each order, and whenever something changes.
-package enum GuardReport: Hashable, Sendable {
+package enum GuardReport: Equatable, Sendable {
     /// Comes first: what the guard speaks, as `GuardOrder.version` counts, and of which version its program is.
     case introduction(speaks: UInt8, version: String)
     case state(State)
@@ -115,7 +115,7 @@ package enum GuardReport: Hashable, Sendable {
     /// Whenever they change. Earlier programs pass over it.
     case troubles([AddressTrouble])
 
-    package struct State: Hashable, Sendable {
+    package struct State: Equatable, Sendable {
         /// Of the last order that was carried out.
         package var sequence: UInt64
         package var fence: Fence

@@ -4,7 +4,7 @@ import Posix
 
 /// The process that has an `ExclusiveName`. Anybody on the machine can take a name, so who has one is believed only if it
 /// may do what the name stands for.
-package struct NameOwner: Hashable {
+package struct NameOwner: Equatable {
     /// 0 for a process of another container.
     let pid: pid_t
     private let user: uid_t

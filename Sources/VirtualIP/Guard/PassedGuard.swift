@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 /// What a gateway knows of its guard, for the next process of the node, which goes on with the same one.
-package struct GuardWatch: Hashable, Sendable, BinaryCodable {
+package struct GuardWatch: Equatable, Sendable, BinaryCodable {
     /// Of the last order.
     package var sequence: UInt64
     package var state: GuardReport.State

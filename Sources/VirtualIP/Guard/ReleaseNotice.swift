@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// A guard's word to the other nodes that its node answers on no virtual address in `term` any more.
-package struct ReleaseNotice: Hashable, Sendable {
+package struct ReleaseNotice: Equatable, Sendable {
     package enum Cause: UInt8, Hashable, Sendable {
         /// The gateway's process has ended, and everything that it did by its lease with it.
         case processGone = 1
@@ -63,7 +63,7 @@ package struct ReleaseNotice: Hashable, Sendable {
 }
 
 /// Decides what a guard tells the other nodes, and when: datagrams get lost, so a notice is sent several times.
-package struct NoticeSchedule: Hashable, Sendable {
+package struct NoticeSchedule: Sendable {
     /// When a notice is sent, counted from the release.
     package static let offsets: [Nanoseconds] = [
         .zero, .milliseconds(2), .milliseconds(6), .milliseconds(14), .milliseconds(30), .milliseconds(60),
@@ -74,7 +74,7 @@ package struct NoticeSchedule: Hashable, Sendable {
     private var term: Term?
     private var isExpiryTold = false
 
-    private struct Pending: Hashable, Sendable {
+    private struct Pending: Equatable, Sendable {
         var term: Term
         var cause: ReleaseNotice.Cause
         var since: Instant

@@ -52,7 +52,7 @@ package enum SipHash {
 }
 
 /// A secret of one gateway process. The other nodes learn it over their Raft connections; its guard signs with it.
-package struct NoticeKey: Hashable, Sendable {
+package struct NoticeKey: Equatable, Sendable {
     package var first: UInt64
     package var second: UInt64
 

@@ -1,5 +1,5 @@
 /// The command of the provider `exec`.
-package struct AddressHook: Hashable, Sendable {
+package struct AddressHook: Equatable, Sendable {
     /// Resolved against the directory of the node file, if it was relative there.
     package var command: String
     package var limits: HookSequence.Limits

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// One call of the operator's command, as `COMMAND VERB ADDRESS EPOCH`. The contract is in docs/hooks.md.
-package struct HookCall: Hashable, Sendable, CustomStringConvertible {
+package struct HookCall: Equatable, Sendable, CustomStringConvertible {
     package enum Verb: String, Hashable, Sendable, CaseIterable {
         case claim
         case release
@@ -25,7 +25,7 @@ package struct HookCall: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// How a call ended.
-package enum HookOutcome: Hashable, Sendable, CustomStringConvertible {
+package enum HookOutcome: Equatable, Sendable, CustomStringConvertible {
     case exited(status: Int32)
     /// At its time limit, because it was not wanted any more, or by somebody else.
     case killed
@@ -48,8 +48,8 @@ package enum HookOutcome: Hashable, Sendable, CustomStringConvertible {
 /// - A claim that succeeded is checked by `status` at once and then from time to time: a command may lie, and somebody
 ///   else may take the address away. Only "not here" counts against it; a `status` that fails or hangs tells nothing.
 /// - A release is repeated until it succeeds.
-package struct HookSequence: Hashable, Sendable {
-    package struct Limits: Hashable, Sendable {
+package struct HookSequence: Equatable, Sendable {
+    package struct Limits: Equatable, Sendable {
         /// For each call.
         package var timeout: Nanoseconds
         /// From the end of one check to the next.
@@ -63,27 +63,27 @@ package struct HookSequence: Hashable, Sendable {
         }
     }
 
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         case run(HookCall)
         /// The call under way, with all processes that it started.
         case kill
     }
 
     /// Why the address can not be held.
-    package enum Failure: Hashable, Sendable {
+    package enum Failure: Equatable, Sendable {
         case claimFailed
         /// `status` says that it is not here.
         case notHere
     }
 
-    private enum Place: Hashable, Sendable {
+    private enum Place: Equatable, Sendable {
         case away
         case here(Term)
         /// A call of this epoch may have brought it here.
         case unknown(Term)
     }
 
-    private struct Run: Hashable, Sendable {
+    private struct Run: Equatable, Sendable {
         var call: HookCall
         var deadline: Instant
         var isKilled = false

@@ -1,7 +1,7 @@
 import Posix
 
 /// A socket that an engine let go of, and that its taker closes.
-package struct DetachedSocket: Hashable, Sendable {
+package struct DetachedSocket: Sendable {
     package var descriptor: Int32
     /// Received, and not yet used by anyone.
     package var unread: [UInt8]

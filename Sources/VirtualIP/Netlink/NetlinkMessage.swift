@@ -53,7 +53,7 @@ package enum NetlinkRequest {
 }
 
 /// What the kernel says, as far as it matters here.
-package enum NetlinkEvent: Hashable, Sendable {
+package enum NetlinkEvent: Equatable, Sendable {
     /// The outcome of a request: 0, or an errno.
     case acknowledgement(sequence: UInt32, code: Int32)
     case endOfList(sequence: UInt32)

@@ -1,7 +1,7 @@
 import Posix
 
 /// An address on one of this machine's interfaces.
-package struct PresentAddress: Hashable, Sendable {
+package struct PresentAddress: Equatable, Sendable {
     package var address: IPAddress
     package var prefixLength: UInt8
     package var interface: UInt32

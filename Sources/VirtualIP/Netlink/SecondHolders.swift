@@ -4,7 +4,7 @@ import Posix
 ///
 /// A pure core: neighbours are asked a moment after the claim and then from time to time. One answer may be late, of a
 /// former holder; whoever answers twice has the address.
-package struct SecondHolders: Hashable, Sendable {
+package struct SecondHolders: Sendable {
     package typealias Hardware = [UInt8]
 
     /// From a claim to the first question.
@@ -15,7 +15,7 @@ package struct SecondHolders: Hashable, Sendable {
     /// So many questions without an answer, and the other machine is gone.
     private static let silences = 3
 
-    private struct Watch: Hashable, Sendable {
+    private struct Watch: Equatable, Sendable {
         var nextQuestion: Instant
         var unanswered = 0
         var suspect: Hardware?

@@ -3,7 +3,7 @@ import Raft
 import Synchronization
 
 /// Addresses that leave this node without leadership, and to whom.
-package struct Departure: Hashable, Sendable {
+package struct Departure: Equatable, Sendable {
     package var addresses: Set<IPAddress>
     /// Nil while it is not known.
     package var nextHolder: NodeID?

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// Which virtual addresses are not the leader's own: replicated, so that a new leader knows who may hold what.
-package struct Loan: Hashable, Sendable {
+package struct Loan: Equatable, Sendable {
     package var node: NodeID
     /// The leader wants it back, once the clients have left.
     package var isRecalled: Bool
@@ -20,7 +20,7 @@ package struct Loan: Hashable, Sendable {
 }
 
 /// What a change makes of an address.
-package enum LoanAim: Hashable, Sendable {
+package enum LoanAim: Equatable, Sendable {
     /// The leader's own, as at first.
     case own
     case lent(NodeID)
@@ -32,7 +32,7 @@ package enum LoanAim: Hashable, Sendable {
 }
 
 /// A leader's change of a loan. Nothing changes where another one came first, or in a later term.
-package struct LoanChange: Hashable, Sendable {
+package struct LoanChange: Equatable, Sendable {
     package var address: IPAddress
     package var from: Loan?
     package var to: LoanAim
@@ -50,7 +50,7 @@ package struct LoanChange: Hashable, Sendable {
 }
 
 /// The loans of a cluster.
-package struct Loans: Hashable, Sendable {
+package struct Loans: Equatable, Sendable {
     package private(set) var all: [IPAddress: Loan]
     /// So far.
     package private(set) var changes: UInt64

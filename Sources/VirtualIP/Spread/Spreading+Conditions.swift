@@ -42,7 +42,7 @@ extension Spreading {
         }
     }
 
-    package struct Turn: Hashable, Sendable {
+    package struct Turn: Sendable {
         /// By which this node holds its share.
         package var lease: Lease?
         package var share = AddressShare.all

@@ -11,7 +11,7 @@ import Raft
 /// - A new leader goes by the loans: it renews them. It takes one back at once only from the leader before it, whose
 ///   grants ended with its lease; any other after all grants of earlier terms.
 /// - A long grant (`Loan.isLong`) is given only when the log says that there may be one, so a new leader waits longer.
-package struct Spreading: Hashable, Sendable {
+package struct Spreading: Sendable {
     /// How long a node has to be well before it is lent an address. Doubles each time that it loses another one, up to
     /// `longestCalm` times as much.
     package static let calm = Nanoseconds.seconds(3)
@@ -22,7 +22,7 @@ package struct Spreading: Hashable, Sendable {
     private static let proposalPatience = Nanoseconds.seconds(1)
 
     /// How this leader's term goes.
-    struct Lead: Hashable, Sendable {
+    struct Lead: Sendable {
         let term: Term
         /// Loans that are not renewed any more in this term.
         var ended: [IPAddress: Loan] = [:]
@@ -39,12 +39,12 @@ package struct Spreading: Hashable, Sendable {
         var leaving: Leaving?
     }
 
-    struct Proposed: Hashable, Sendable {
+    struct Proposed: Sendable {
         var aim: LoanAim
         var at: Instant
     }
 
-    struct Leaving: Hashable, Sendable {
+    struct Leaving: Sendable {
         var address: IPAddress
         var to: NodeID
     }

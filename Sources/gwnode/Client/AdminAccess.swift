@@ -4,7 +4,7 @@ import Posix
 import TLS
 
 /// Which nodes a command asks, as the command line has it.
-package struct AdminAccess: Hashable, Sendable {
+package struct AdminAccess: Equatable, Sendable {
     /// From `--admin`.
     package var addresses: [AdminPlace]?
     /// From `--config`.

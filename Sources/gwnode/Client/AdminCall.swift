@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 /// A request to a node's admin API.
-package struct AdminCall: Hashable, Sendable {
+package struct AdminCall: Sendable {
     package var method: HTTPMethod
     /// Path and query, percent-encoded.
     package var target: String

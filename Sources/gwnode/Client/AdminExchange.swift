@@ -4,7 +4,7 @@ import Posix
 import TLS
 
 /// What a node answered.
-package struct AdminAnswer: Hashable, Sendable {
+package struct AdminAnswer: Equatable, Sendable {
     package var status: UInt16
     package var entityTag: String?
     package var body: [UInt8]
@@ -17,7 +17,7 @@ package struct AdminAnswer: Hashable, Sendable {
 }
 
 /// Why there is no answer.
-package enum AdminExchangeError: Error, Hashable, Sendable {
+package enum AdminExchangeError: Error, Equatable, Sendable {
     /// The request never left this machine, so another node can be asked.
     case notSent(String)
     /// The node may have carried out the request.

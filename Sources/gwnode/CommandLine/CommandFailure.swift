@@ -1,5 +1,5 @@
 /// Why a command did not do its work.
-package struct CommandFailure: Error, Hashable, Sendable {
+package struct CommandFailure: Error, Equatable, Sendable {
     package var code: ExitCode
     /// For people; each is a line of its own.
     package var lines: [String]

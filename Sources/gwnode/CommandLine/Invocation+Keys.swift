@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 /// Where the value of a key comes from.
-package enum KeyValue: Hashable, Sendable {
+package enum KeyValue: Equatable, Sendable {
     case text(String)
     case file(String)
 }

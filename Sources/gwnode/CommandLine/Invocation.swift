@@ -3,7 +3,7 @@ import Posix
 import TLS
 
 /// What the command line asks for, with every value read.
-package enum Invocation: Hashable, Sendable {
+package enum Invocation: Equatable, Sendable {
     case help(CommandName?)
     /// Of the commands that begin with this word.
     case helpOfGroup(String)

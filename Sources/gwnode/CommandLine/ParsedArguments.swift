@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 /// A mistake in the command line, in one line that says what would be right.
-package struct UsageError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct UsageError: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }

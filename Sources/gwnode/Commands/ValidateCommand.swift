@@ -4,7 +4,7 @@ import Posix
 /// `gwnode validate`.
 package enum ValidateCommand {
     /// What was found in one file.
-    package struct Finding: Hashable, Sendable {
+    package struct Finding: Sendable {
         /// What makes the file unusable, one line each.
         package var problems: [String]
         /// What is allowed but probably not meant.

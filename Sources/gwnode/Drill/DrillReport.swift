@@ -54,7 +54,7 @@ package struct DrillReport: Sendable {
 }
 
 /// The least, the middle and the most of some times.
-package struct DrillDistribution: Hashable, Sendable {
+package struct DrillDistribution: Sendable {
     package var minimum: Nanoseconds
     /// The lower one of the two in the middle.
     package var median: Nanoseconds
@@ -71,7 +71,7 @@ package struct DrillDistribution: Hashable, Sendable {
 }
 
 /// How many times were how long, in steps of 1, 2 and 5.
-package struct DrillHistogram: Hashable, Sendable {
+package struct DrillHistogram: Sendable {
     /// Beyond the last one everything is counted together.
     private static let bounds: [UInt64] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000]
     private static let barWidth = 40

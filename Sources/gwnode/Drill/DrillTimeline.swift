@@ -3,7 +3,7 @@ import Posix
 /// One round of a drill, put together from what clients and the other nodes saw: without a clock of its own.
 package struct DrillTimeline: Sendable {
     /// What a client got.
-    package struct Request: Hashable, Sendable {
+    package struct Request: Sendable {
         package var opened: Instant
         /// When the answer came, or it was certain that none would.
         package var ended: Instant
@@ -17,7 +17,7 @@ package struct DrillTimeline: Sendable {
     }
 
     /// What a node knew at a moment.
-    package struct Sighting: Hashable, Sendable {
+    package struct Sighting: Sendable {
         package var at: Instant
         package var term: UInt64
         package var leader: UInt64?
@@ -105,7 +105,7 @@ package struct DrillTimeline: Sendable {
 }
 
 /// What one round came to, counted from the fault. What nobody could see is nil.
-package struct DrillRound: Hashable, Sendable {
+package struct DrillRound: Equatable, Sendable {
     /// Another node knew that the leader was gone.
     package var detection: Nanoseconds?
     /// Another node led.

@@ -2,7 +2,7 @@ import Glibc
 
 /// What the process writes to people.
 package enum Terminal {
-    package enum Style: Hashable, Sendable {
+    package enum Style: Sendable {
         case plain
         case heading
         case good

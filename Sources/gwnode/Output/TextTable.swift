@@ -7,7 +7,7 @@ package struct TextTable: Sendable {
         case right
     }
 
-    package struct Cell: Hashable, Sendable {
+    package struct Cell: Sendable {
         package var text: String
         package var style: Terminal.Style
 

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 /// What `gwnode proxy` serves, and the two files that say the same.
-package struct ProxyPlan: Hashable, Sendable {
+package struct ProxyPlan: Sendable {
     /// An unspecified address stands for all of this machine.
     package var listen: SocketAddress
     package var backends: [HostPort]

@@ -1,7 +1,7 @@
 import Posix
 
 /// A request to the admin API, read in full and within its limits.
-package struct AdminRequest: Hashable, Sendable {
+package struct AdminRequest: Sendable {
     package var method: HTTPMethod
     /// The path's segments, percent-decoded: `/v1/config` is `["v1", "config"]`.
     package var path: [String]
@@ -13,7 +13,7 @@ package struct AdminRequest: Hashable, Sendable {
     package var author: String
 
     /// The header fields that the API looks at.
-    package struct Fields: Hashable, Sendable {
+    package struct Fields: Sendable {
         package var host: String?
         package var authorization: String?
         package var origin: String?

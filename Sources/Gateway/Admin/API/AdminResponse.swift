@@ -1,7 +1,7 @@
 import FoundationEssentials
 
 /// An answer of the admin API.
-package struct AdminResponse: Hashable, Sendable {
+package struct AdminResponse: Sendable {
     package var status: UInt16
     package var contentType: String
     package var body: [UInt8]
@@ -103,7 +103,7 @@ package struct AdminResponse: Hashable, Sendable {
 }
 
 /// The body of an error answer (RFC 9457, section 3), with members of our own.
-package struct ProblemDetails: Codable, Hashable, Sendable {
+package struct ProblemDetails: Codable, Sendable {
     package var type: String
     package var title: String
     package var status: UInt16

@@ -66,7 +66,7 @@ package struct AdminServices: Sendable {
 
     package typealias Completion<Value> = @Sendable (Result<Value, AdminFailure>) -> Void
 
-    package enum Consistency: Hashable, Sendable {
+    package enum Consistency: Equatable, Sendable {
         /// At least as new as every change acknowledged before the request.
         case linearizable
         /// What this node has, which may be old.
@@ -114,7 +114,7 @@ package struct AdminServices: Sendable {
 }
 
 /// A configuration that someone wants to be in force.
-package struct ConfigurationUpload: Hashable, Sendable {
+package struct ConfigurationUpload: Sendable {
     package var source: String
     /// The file's name for the validator's lines.
     package var name: String
@@ -140,7 +140,7 @@ package struct ConfigurationUpload: Hashable, Sendable {
 }
 
 /// A configuration that is in force now.
-package struct AppliedConfiguration: Hashable, Sendable {
+package struct AppliedConfiguration: Sendable {
     package var revision: Revision
     /// What is allowed but probably not meant, or was wrong before.
     package var warnings: [String]
@@ -152,7 +152,7 @@ package struct AppliedConfiguration: Hashable, Sendable {
 }
 
 /// Why the cluster did not do what was asked.
-package enum AdminFailure: Error, Hashable, Sendable {
+package enum AdminFailure: Error, Sendable {
     /// The validator's lines.
     case invalid([String])
     case refused(Refusal)

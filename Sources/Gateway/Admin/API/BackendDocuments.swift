@@ -1,12 +1,12 @@
 /// The body of `PUT /v1/backends/{upstream}/{address}`, and its answer.
-package struct BackendModeDocument: Codable, Hashable, Sendable {
+package struct BackendModeDocument: Codable, Sendable {
     package var mode: BackendMode
 
     package init(mode: BackendMode) { self.mode = mode }
 }
 
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.
-package struct BackendWeightDocument: Codable, Hashable, Sendable, DescribedDocument {
+package struct BackendWeightDocument: Codable, Sendable, DescribedDocument {
     /// As it is, or 1 for a new backend, unless given.
     package var weight: Int?
 
@@ -23,7 +23,7 @@ package struct BackendWeightDocument: Codable, Hashable, Sendable, DescribedDocu
 }
 
 /// The answer of `GET /v1/backends` and `GET /v1/upstreams`.
-package struct BackendsDocument: Codable, Hashable, Sendable {
+package struct BackendsDocument: Codable, Sendable {
     package var upstreams: [StatusDocument.Upstream]
 
     package init(upstreams: [StatusDocument.Upstream]) { self.upstreams = upstreams }

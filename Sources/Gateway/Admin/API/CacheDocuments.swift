@@ -1,5 +1,5 @@
 /// The body of `POST /v1/cache/purge`: exactly one of the keys.
-package struct CachePurgeDocument: Codable, Hashable, Sendable {
+package struct CachePurgeDocument: Codable, Equatable, Sendable {
     /// A path, with all below it, or a URL whose host alone counts.
     package var path: String?
     package var tag: String?

@@ -1,5 +1,5 @@
 /// A change of one place in the text of the configuration.
-package enum ConfigurationEdit: Hashable, Sendable {
+package enum ConfigurationEdit: Sendable {
     case backend(BackendEdit)
     case routeWeight(RouteWeightEdit)
 

@@ -1,15 +1,15 @@
 import Posix
 
 /// The answer of `GET /v1/consumers`, by name.
-package struct ConsumersDocument: Codable, Hashable, Sendable {
-    package struct Key: Codable, Hashable, Sendable {
+package struct ConsumersDocument: Codable, Sendable {
+    package struct Key: Codable, Sendable {
         /// How it begins; the rest is kept nowhere.
         package var id: String
         /// RFC 3339.
         package var createdAt: String
     }
 
-    package struct Consumer: Codable, Hashable, Sendable {
+    package struct Consumer: Codable, Sendable {
         package var name: String
         package var groups: [String]
         package var keys: [Key]
@@ -29,7 +29,7 @@ package struct ConsumersDocument: Codable, Hashable, Sendable {
 }
 
 /// The body of `PUT /v1/consumers/{consumer}`, and its answer.
-package struct ConsumerDocument: Codable, Hashable, Sendable, DescribedDocument {
+package struct ConsumerDocument: Codable, Sendable, DescribedDocument {
     /// None unless given.
     package var groups: [String]?
 
@@ -46,7 +46,7 @@ package struct ConsumerDocument: Codable, Hashable, Sendable, DescribedDocument 
 }
 
 /// The body of `PUT /v1/consumers/{consumer}/password`.
-package struct PasswordDocument: Codable, Hashable, Sendable, DescribedDocument {
+package struct PasswordDocument: Codable, Sendable, DescribedDocument {
     package var password: String
 
     package init(password: String) { self.password = password }
@@ -62,7 +62,7 @@ package struct PasswordDocument: Codable, Hashable, Sendable, DescribedDocument 
 }
 
 /// The answer of `POST /v1/consumers/{consumer}/keys`.
-package struct NewKeyDocument: Codable, Hashable, Sendable {
+package struct NewKeyDocument: Codable, Sendable {
     package var id: String
     /// Told this once.
     package var key: String

@@ -1,8 +1,8 @@
 import Posix
 
 /// The answer of `GET /v1/config/history`: newest first, with the one in force at the head.
-package struct HistoryDocument: Codable, Hashable, Sendable {
-    package struct Entry: Codable, Hashable, Sendable {
+package struct HistoryDocument: Codable, Sendable {
+    package struct Entry: Codable, Sendable {
         package var revision: UInt64
         package var author: String
         /// Why, in the words of who applied it; absent where nothing was said.
@@ -26,7 +26,7 @@ package struct HistoryDocument: Codable, Hashable, Sendable {
 }
 
 /// The body of `POST /v1/config/rollback`.
-package struct RollbackDocument: Codable, Hashable, Sendable {
+package struct RollbackDocument: Codable, Sendable {
     /// Whose text is wanted back; the one before that in force unless given.
     package var revision: UInt64?
 
@@ -34,7 +34,7 @@ package struct RollbackDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `POST /v1/config/rollback`.
-package struct RestoredDocument: Codable, Hashable, Sendable {
+package struct RestoredDocument: Codable, Sendable {
     /// The new revision, which is in force now.
     package var revision: UInt64
     /// The one that has the same text.
@@ -44,8 +44,8 @@ package struct RestoredDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `GET /v1/events`: the last things that happened to the cluster, oldest first.
-package struct EventsDocument: Codable, Hashable, Sendable {
-    package struct Event: Codable, Hashable, Sendable {
+package struct EventsDocument: Codable, Sendable {
+    package struct Event: Codable, Sendable {
         package var sequence: UInt64
         package var at: String
         /// For programs, such as `leader-elected`.

@@ -1,13 +1,13 @@
 import Posix
 
 /// The answer of `GET /v1/keys`.
-package struct KeysDocument: Codable, Hashable, Sendable {
+package struct KeysDocument: Codable, Sendable {
     /// Of the key space: that of the last change to any key.
     package var revision: UInt64
     /// By name.
     package var keys: [Key]
 
-    package struct Key: Codable, Hashable, Sendable {
+    package struct Key: Codable, Sendable {
         package var key: String
         /// Of the key's last change.
         package var revision: UInt64
@@ -48,6 +48,6 @@ extension AdminResponse {
 }
 
 /// The answer of `PUT` and `DELETE /v1/keys/{key}`.
-package struct KeyRevisionDocument: Codable, Hashable, Sendable {
+package struct KeyRevisionDocument: Codable, Sendable {
     package var revision: UInt64
 }

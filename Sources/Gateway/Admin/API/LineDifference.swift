@@ -2,8 +2,8 @@
 ///
 /// The shortest script of edits (E. Myers, "An O(ND) Difference Algorithm and Its Variations", 1986), as long as it has
 /// at most `maximumEdits` of them; texts that differ more are shown as replaced from the first difference to the last.
-package struct LineDifference: Hashable, Sendable {
-    package enum Line: Hashable, Sendable {
+package struct LineDifference: Sendable {
+    package enum Line: Equatable, Sendable {
         case kept(Substring)
         case removed(Substring)
         case added(Substring)

@@ -1,12 +1,12 @@
 /// The answer of `GET /v1/members`.
-package struct MembersDocument: Codable, Hashable, Sendable {
+package struct MembersDocument: Codable, Sendable {
     package var members: [StatusDocument.Node]
 
     package init(members: [StatusDocument.Node]) { self.members = members }
 }
 
 /// The body of `PUT /v1/members/{id}`.
-package struct NewMemberDocument: Codable, Hashable, Sendable {
+package struct NewMemberDocument: Codable, Equatable, Sendable {
     package var name: String
     /// `HOST:PORT`, as the other nodes reach it.
     package var raft: String
@@ -23,7 +23,7 @@ package struct NewMemberDocument: Codable, Hashable, Sendable {
 }
 
 /// The body of `POST /v1/leader/transfer`.
-package struct LeadershipMoveDocument: Codable, Hashable, Sendable {
+package struct LeadershipMoveDocument: Codable, Sendable {
     /// The id of the node that shall lead; null or absent: the voter that is closest behind.
     package var to: UInt64?
 
@@ -31,7 +31,7 @@ package struct LeadershipMoveDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `GET /v1/leader`.
-package struct LeaderDocument: Codable, Hashable, Sendable {
+package struct LeaderDocument: Codable, Sendable {
     /// The id of the leader that the answering node knows.
     @NullIfAbsent package var leader: UInt64?
     @NullIfAbsent package var name: String?
@@ -45,7 +45,7 @@ package struct LeaderDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer to a change of members or of the leader: agreed on, and followed by the leader from now on.
-package struct WishDocument: Codable, Hashable, Sendable {
+package struct WishDocument: Codable, Sendable {
     package var accepted: Bool
 }
 

@@ -1,5 +1,5 @@
 /// The answer of `GET /v1/node`.
-package struct NodeDocument: Codable, Hashable, Sendable {
+package struct NodeDocument: Codable, Sendable {
     package var id: UInt64
     package var name: String
     package var cluster: String
@@ -18,7 +18,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `POST /v1/node/upgrade`.
-package struct UpgradeDocument: Codable, Hashable, Sendable {
+package struct UpgradeDocument: Codable, Sendable {
     /// The version that ran before.
     package var from: String
     /// The version that runs now.
@@ -47,7 +47,7 @@ package struct UpgradeDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `GET /v1/version`.
-package struct VersionDocument: Codable, Hashable, Sendable {
+package struct VersionDocument: Codable, Sendable {
     package var version: String
     /// The first part of the API's paths.
     package var api: String

@@ -1,7 +1,7 @@
 import Posix
 
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
-package struct RegistrationDocument: Codable, Hashable, Sendable, DescribedDocument {
+package struct RegistrationDocument: Codable, Sendable, DescribedDocument {
     package var address: String
     /// For which it stays without a renewal.
     package var ttlSeconds: Int
@@ -34,7 +34,7 @@ package struct RegistrationDocument: Codable, Hashable, Sendable, DescribedDocum
 }
 
 /// The answer to a registration.
-package struct RegisteredDocument: Codable, Hashable, Sendable {
+package struct RegisteredDocument: Codable, Sendable {
     package var id: String
     package var address: String
     package var ttlSeconds: Int
@@ -52,8 +52,8 @@ package struct RegisteredDocument: Codable, Hashable, Sendable {
 }
 
 /// The answer of `GET /v1/upstreams/{upstream}/registrations`, by id.
-package struct RegistrationsDocument: Codable, Hashable, Sendable {
-    package struct Entry: Codable, Hashable, Sendable {
+package struct RegistrationsDocument: Codable, Sendable {
+    package struct Entry: Codable, Sendable {
         package var id: String
         package var address: String
         package var ttlSeconds: Int

@@ -1,5 +1,5 @@
 /// The answer of `PUT /v1/config`.
-package struct RevisionDocument: Codable, Hashable, Sendable {
+package struct RevisionDocument: Codable, Sendable {
     /// The revision now in force; null when the text was only validated.
     @NullIfAbsent package var revision: UInt64?
     /// True when the same text was in force already, so that there is no new revision; else absent.

@@ -3,7 +3,7 @@ import Posix
 /// Who leaves an admin server that is full, so that nobody is shut out by those who only hold connections.
 package enum AdminPlaces {
     /// One who has a connection.
-    package struct Guest: Hashable, Sendable {
+    package struct Guest: Sendable {
         /// Connections of the same value share: an address (IPv6: its /64), or nil for users of this machine.
         package var origin: IPAddress?
         /// Whether it has shown what the server asks for.

@@ -2,7 +2,7 @@ import Posix
 
 /// Cuts one connection's bytes into requests, within `AdminLimits`.
 package struct AdminRequestReader {
-    package enum Result: Hashable, Sendable {
+    package enum Result: Sendable {
         case needsMore
         /// The client waits for "100 Continue" before it sends the body; told once a request.
         case wantsContinue
@@ -20,7 +20,7 @@ package struct AdminRequestReader {
     }
 
     /// What a head says already, before anything of the body is read.
-    package enum Judgement: Hashable, Sendable {
+    package enum Judgement: Sendable {
         /// To be answered with this.
         case refused(AdminResponse)
         /// Served for everybody.

@@ -62,7 +62,7 @@ package final class AdminServer: Sendable {
     }
 }
 
-package enum AdminServerError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertible {
     case reachableFromOutside(AdminPlace)
     case noAddress(HostPort)
     /// No user or group of this machine has that name.

@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 /// What a node tells the others about itself a few times a second, so that each of them can answer for all.
-package struct NodeReport: Hashable, Sendable {
+package struct NodeReport: Equatable, Sendable {
     package var pid: Int32
     package var version: String
     package var role: NodeRole

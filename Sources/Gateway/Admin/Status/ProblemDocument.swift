@@ -1,7 +1,7 @@
 import Posix
 
 /// A problem as the API has it.
-package struct ProblemDocument: Codable, Hashable, Sendable {
+package struct ProblemDocument: Codable, Equatable, Sendable {
     /// `outage`: clients are not served; `degraded`: some are not, or will not be after the next failure; `warning`: none
     /// notices yet.
     package var severity: String

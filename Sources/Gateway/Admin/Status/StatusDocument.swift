@@ -2,7 +2,7 @@ import VirtualIP
 
 /// The answer of `GET /v1/status` and of `gwnode status --format json`. Its keys are kept from version to version;
 /// new ones may be added.
-package struct StatusDocument: Codable, Hashable, Sendable {
+package struct StatusDocument: Codable, Equatable, Sendable {
     package var cluster: String
     package var term: UInt64
     /// The id of the leader that the answering node knows.
@@ -25,7 +25,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     /// Those that the cluster gets from an ACME server; absent where it gets none.
     package var certificates: [Certificate]?
 
-    package struct Certificate: Codable, Hashable, Sendable {
+    package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
         /// Null before there is one.
         @NullIfAbsent package var expiresAt: String?
@@ -38,13 +38,13 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         package var retriesAt: String?
     }
 
-    package struct VirtualAddress: Codable, Hashable, Sendable {
+    package struct VirtualAddress: Codable, Equatable, Sendable {
         package var address: String
         /// The id of the node that answers on it.
         @NullIfAbsent package var holder: UInt64?
     }
 
-    package struct Node: Codable, Hashable, Sendable {
+    package struct Node: Codable, Equatable, Sendable {
         package var id: UInt64
         package var name: String
         package var member: MemberDirectory.Standing
@@ -78,7 +78,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         @NullIfAbsent package var version: String?
     }
 
-    package struct Upstream: Codable, Hashable, Sendable {
+    package struct Upstream: Codable, Equatable, Sendable {
         package var name: String
         package var algorithm: String
         package var backends: [Backend]
@@ -93,7 +93,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// A DNS name among the backends of an upstream.
-    package struct Name: Codable, Hashable, Sendable {
+    package struct Name: Codable, Equatable, Sendable {
         /// As the configuration has it.
         package var name: String
         /// Of the backends that it stands for.
@@ -105,7 +105,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// Requests that wait for others to end.
-    package struct Queue: Codable, Hashable, Sendable {
+    package struct Queue: Codable, Equatable, Sendable {
         /// At all nodes that are alive.
         package var waiting: Int
         /// Where they wait, and for which limit.
@@ -113,7 +113,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     }
 
     /// How many backends the load of an upstream asks for.
-    package struct Scaling: Codable, Hashable, Sendable {
+    package struct Scaling: Codable, Equatable, Sendable {
         package var minimum: Int
         package var maximum: Int
         /// What the cluster has agreed on; null before the first decision.
@@ -125,7 +125,7 @@ package struct StatusDocument: Codable, Hashable, Sendable {
         @NullIfAbsent package var hook: String?
     }
 
-    package struct Backend: Codable, Hashable, Sendable {
+    package struct Backend: Codable, Equatable, Sendable {
         package var address: String
         package var weight: Int
         /// `enabled`, `draining` or `disabled`.

@@ -5,7 +5,7 @@ import VirtualIP
 /// Everything that one node knows of the cluster at one moment, and the status document made of it.
 package struct StatusSources: Sendable {
     /// What this node itself sees of a backend.
-    package struct LocalBackend: Hashable, Sendable {
+    package struct LocalBackend: Sendable {
         /// Of this node's own checks.
         package var verdict: HealthVerdict
         /// Set while traffic itself has shown that the backend fails, with how.
@@ -18,7 +18,7 @@ package struct StatusSources: Sendable {
     }
 
     /// What another node said last, and when it was heard.
-    package struct Sighting: Hashable, Sendable {
+    package struct Sighting: Sendable {
         package var report: NodeReport
         package var at: Instant
         /// The newest, which need not be in the newest report.

@@ -1,7 +1,7 @@
 import Posix
 
 /// How the cluster is, in a word.
-package struct StatusVerdict: Hashable, Sendable {
+package struct StatusVerdict: Sendable {
     /// The raw value is the word in the API.
     package enum Condition: String, Codable, Hashable, Sendable, CaseIterable {
         case healthy
@@ -32,7 +32,7 @@ extension Judgement {
 }
 
 /// The answer of `GET /v1/health`.
-package struct HealthDocument: Codable, Hashable, Sendable {
+package struct HealthDocument: Codable, Sendable {
     package var condition: StatusVerdict.Condition
     package var complaints: [String]
     package var problems: [ProblemDocument]

@@ -25,8 +25,8 @@ package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// A way of the operator's, beside those that every cluster has.
-package struct AuthProvider: Hashable, Sendable {
-    package enum Kind: Hashable, Sendable {
+package struct AuthProvider: Equatable, Sendable {
+    package enum Kind: Equatable, Sendable {
         /// Consumers' keys in this field, and in no other.
         case key(header: String)
         /// JSON Web Tokens as bearer tokens.

@@ -1,5 +1,5 @@
 /// Another server decides who may ask, as oauth2-proxy does.
-package struct ForwardSettings: Hashable, Sendable {
+package struct ForwardSettings: Equatable, Sendable {
     package var upstream: String
     /// Which is asked, perhaps with a query.
     package var path: String

@@ -1,7 +1,7 @@
 import Posix
 
 /// Which tokens are believed, and what is taken from them.
-package struct TokenSettings: Hashable, Sendable {
+package struct TokenSettings: Equatable, Sendable {
     /// Where the keys are by which tokens are verified.
     package enum Keys: Hashable, Sendable {
         case url(String)
@@ -10,7 +10,7 @@ package struct TokenSettings: Hashable, Sendable {
     }
 
     /// A claim that has to have one of these values.
-    package struct Condition: Hashable, Sendable {
+    package struct Condition: Equatable, Sendable {
         package var claim: String
         package var values: [String]
 
@@ -21,7 +21,7 @@ package struct TokenSettings: Hashable, Sendable {
     }
 
     /// A field in which backends get a claim.
-    package struct Header: Hashable, Sendable {
+    package struct Header: Equatable, Sendable {
         package var name: String
         package var claim: String
 

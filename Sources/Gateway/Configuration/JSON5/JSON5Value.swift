@@ -1,6 +1,6 @@
 /// A value of a JSON5 text and its place there.
-package struct JSON5Value: Hashable, Sendable {
-    package indirect enum Content: Hashable, Sendable {
+package struct JSON5Value: Equatable, Sendable {
+    package indirect enum Content: Equatable, Sendable {
         case null
         case boolean(Bool)
         case number(JSON5Number)
@@ -29,7 +29,7 @@ package struct JSON5Value: Hashable, Sendable {
     }
 }
 
-package struct JSON5Member: Hashable, Sendable {
+package struct JSON5Member: Equatable, Sendable {
     package var key: String
     /// Where the key begins, in bytes from the beginning of the text.
     package var keyOffset: Int
@@ -41,7 +41,7 @@ extension JSON5Member {
     init(implied key: String, _ value: JSON5Value) { self.init(key: key, keyOffset: value.offset, value: value) }
 }
 
-package struct JSON5Number: Hashable, Sendable {
+package struct JSON5Number: Equatable, Sendable {
     /// As written.
     package var literal: String
     /// May be infinite or not a number: JSON5 has words for both.
@@ -51,7 +51,7 @@ package struct JSON5Number: Hashable, Sendable {
 }
 
 /// What is no JSON5, where, and what would be.
-package struct JSON5SyntaxError: Error, Hashable, Sendable {
+package struct JSON5SyntaxError: Error, Sendable {
     /// In bytes from the beginning of the text.
     package var offset: Int
     package var wrong: String

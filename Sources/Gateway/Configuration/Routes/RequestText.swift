@@ -35,7 +35,7 @@ package struct RequestText: Hashable, Sendable {
     }
 
     /// The first word in braces that is no variable.
-    package struct UnknownVariable: Error, Hashable {
+    package struct UnknownVariable: Error {
         package var word: String
     }
 

@@ -1,6 +1,6 @@
 /// Two routes that take the same requests, so that only their order could decide: it never does.
-struct RouteTie: Hashable {
-    enum Kind: Hashable {
+struct RouteTie: Equatable {
+    enum Kind: Equatable {
         /// Both have all in common that decides.
         case same(place: String)
         case ambiguous

@@ -1,5 +1,5 @@
 /// A change of one upstream's share of a route, in the text of a gateway file.
-package struct RouteWeightEdit: Hashable, Sendable {
+package struct RouteWeightEdit: Equatable, Sendable {
     /// The route's name, its path, host and path as in `example.org/api`, or what metrics call it.
     package var route: String
     package var upstream: String
@@ -13,7 +13,7 @@ package struct RouteWeightEdit: Hashable, Sendable {
 
     package static let weights = 0...1000
 
-    package enum Refusal: Error, Hashable, Sendable {
+    package enum Refusal: Error, Equatable, Sendable {
         /// No route with a split is called so.
         case unknownRoute(String, known: [String])
         case ambiguousRoute(String, known: [String])

@@ -1,5 +1,5 @@
 /// Something in a configuration file that is not as it should be.
-package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible {
+package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertible {
     /// The file's name as it was given.
     package var file: String
     /// From 1.
@@ -21,7 +21,7 @@ package struct ConfigurationProblem: Hashable, Sendable, CustomStringConvertible
 }
 
 /// Everything that is wrong with a file, in the order of the file; never empty.
-package struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConvertible {
+package struct ConfigurationProblems: Error, Sendable, CustomStringConvertible {
     package var problems: [ConfigurationProblem]
 
     package var description: String { problems.map(\.description).joined(separator: "\n") }

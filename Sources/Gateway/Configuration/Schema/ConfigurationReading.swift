@@ -18,7 +18,7 @@ package struct ConfigurationReading<Value: Sendable>: Sendable {
 }
 
 /// Something that programs below a level do not know.
-package struct LevelNeed: Hashable, Sendable {
+package struct LevelNeed: Equatable, Sendable {
     package var level: FeatureLevel
     /// As an operator knows it: a key of the gateway file, say.
     package var what: String

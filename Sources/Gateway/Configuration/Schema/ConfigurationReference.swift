@@ -30,7 +30,7 @@ package enum ConfigurationReference {
 
 /// Writes one section for each kind of object, outer ones first.
 private struct ReferenceWriter {
-    private struct Section: Hashable {
+    private struct Section: Equatable {
         /// Where the object stands, as `upstreams[].health`; empty for the file itself.
         var path: String
         var fields: [FieldShape]

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// Why a request of the gateway's own has no answer, in one line for people. `it` is the server.
-package enum HTTPCallFailure: Error, Hashable, Sendable, CustomStringConvertible {
+package enum HTTPCallFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// Whose fault it is.
     package enum Party: Sendable {
         /// This machine, or its configuration.

@@ -4,7 +4,7 @@ import TLS
 
 /// Asks servers on the web, one connection a request. For threads that may wait: nothing here serves clients.
 package struct HTTPClient: Sendable {
-    package struct Limits: Hashable, Sendable {
+    package struct Limits: Sendable {
         /// For the whole exchange; to look up a name may take longer.
         package var time: Nanoseconds
         package var bodyBytes: Int

@@ -1,7 +1,7 @@
 import Posix
 
 /// Where something is on the web: an address with the scheme `http` or `https`, as RFC 9110 section 4.2 has it.
-package struct WebAddress: Hashable, Sendable, CustomStringConvertible {
+package struct WebAddress: Sendable, CustomStringConvertible {
     package let isSecure: Bool
     package let place: HostPort
     /// Path and query, percent-encoded.

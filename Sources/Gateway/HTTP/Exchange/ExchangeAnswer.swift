@@ -1,5 +1,5 @@
 /// A response that the gateway makes itself, or why one that had begun, or the wait for it, ended too early.
-package enum ExchangeAnswer: Hashable, Sendable {
+package enum ExchangeAnswer: Equatable, Sendable {
     case faultyRequest(HTTPFault)
     case incompleteRequest
     case requestTimeout

@@ -1,7 +1,7 @@
 import Posix
 
 /// What the head of a request says of a gRPC call.
-package struct GRPCCall: Hashable, Sendable {
+package struct GRPCCall: Equatable, Sendable {
     private static let longestTimeout = Nanoseconds.seconds(365 * 86_400)
 
     /// For which the client waits; nil: for as long as it takes.

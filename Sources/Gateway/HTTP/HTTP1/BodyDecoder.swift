@@ -1,5 +1,5 @@
 /// What one look at incoming body bytes brought.
-package struct BodyProgress: Hashable, Sendable {
+package struct BodyProgress: Equatable, Sendable {
     /// Bytes that belonged to the body, framing included. What follows them is another message, or, while the body is not
     /// complete, has to be there again in front of the next bytes.
     package var consumed: Int

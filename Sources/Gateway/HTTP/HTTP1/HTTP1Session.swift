@@ -12,7 +12,7 @@ package struct HTTP1Session: Sendable {
     }
 
     /// How a response is written.
-    package struct Reply: Hashable, Sendable {
+    package struct Reply: Sendable {
         package var framing = BodyFraming.none
         /// Its head says that the connection ends.
         package var announcesClose = false

@@ -1,6 +1,6 @@
 /// What a client of HTTP/2 sends first, RFC 9113 section 3.4. As a request of HTTP/1.1 it is none that anybody serves.
 package enum ConnectionPreface {
-    package enum Match: Hashable, Sendable {
+    package enum Match: Sendable {
         case whole
         /// So far.
         case beginning

@@ -7,7 +7,7 @@ import Glibc
 /// `HeadRules` has checked names and values before: no byte of them can end a line.
 package struct StreamedRequest {
     /// What follows the head, and how it is answered.
-    package struct Form: Hashable, Sendable {
+    package struct Form: Equatable, Sendable {
         package var isChunked = false
         package var isTunnel = false
         package var isHead = false

@@ -1,5 +1,5 @@
 /// How the end of a message body is found, RFC 9112 section 6.3.
-package enum BodyFraming: Hashable, Sendable {
+package enum BodyFraming: Equatable, Sendable {
     case none
     /// Exactly so many bytes follow. A length of zero was stated by the sender, unlike `none`.
     case length(UInt64)

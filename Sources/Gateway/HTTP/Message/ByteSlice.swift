@@ -1,5 +1,5 @@
 /// A run of bytes inside a message head, counted from the head's first byte.
-package struct ByteSlice: Hashable, Sendable {
+package struct ByteSlice: Equatable, Sendable {
     package var offset: UInt32
     package var count: UInt32
 

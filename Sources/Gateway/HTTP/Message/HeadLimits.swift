@@ -1,5 +1,5 @@
 /// Bounds of a message head.
-package struct HeadLimits: Hashable, Sendable {
+package struct HeadLimits: Equatable, Sendable {
     /// Start line, fields and the empty line together, at most `maximumBytes`. Beyond it: 431.
     package var bytes: Int
     /// The request line with its CRLF; RFC 9112 section 3 asks for at least 8000. Beyond it: 414.

@@ -1,5 +1,5 @@
 /// A parsed request head: where its parts lie in the message, and what they mean. It owns no bytes.
-package struct RequestHead: Hashable, Sendable {
+package struct RequestHead: Sendable {
     /// What the exchange has to know; the rest is for routing and writing.
     package var traits = RequestTraits()
     /// The method as sent.
@@ -63,7 +63,7 @@ extension RequestHead {
 }
 
 /// What framing, persistence and retry decisions need of a request.
-package struct RequestTraits: Hashable, Sendable {
+package struct RequestTraits: Equatable, Sendable {
     package var method = HTTPMethod.get
     package var version = HTTPVersion.http11
     package var framing = BodyFraming.none

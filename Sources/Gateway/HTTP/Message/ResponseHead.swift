@@ -1,5 +1,5 @@
 /// A parsed response head. It owns no bytes.
-package struct ResponseHead: Hashable, Sendable {
+package struct ResponseHead: Sendable {
     /// What the exchange has to know; the rest is for writing.
     package var traits = ResponseTraits()
     /// The reason phrase as sent, possibly empty.
@@ -17,7 +17,7 @@ package struct ResponseHead: Hashable, Sendable {
 }
 
 /// What framing and persistence decisions need of a response.
-package struct ResponseTraits: Hashable, Sendable {
+package struct ResponseTraits: Sendable {
     /// 100 to 999; what is above 599 counts as a failure of the server.
     package var status: UInt16 = 200
     package var version = HTTPVersion.http11

@@ -1,5 +1,5 @@
 /// The part of some content that a Range field asks for, RFC 9110 section 14.1.2.
-enum ByteRange: Equatable {
+enum ByteRange {
     /// All of it: what the field says is nothing that is served in parts.
     case whole
     case part(Range<Int>)

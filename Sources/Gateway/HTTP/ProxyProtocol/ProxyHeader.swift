@@ -2,7 +2,7 @@ import Posix
 
 /// What a proxy says of a connection before anything else is sent on it: whose it is (the PROXY protocol, versions 1 and 2,
 /// https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt).
-package struct ProxyHeader: Hashable, Sendable {
+package struct ProxyHeader: Equatable, Sendable {
     /// The longest header that is read, extensions included. Without them one of version 1 has at most 107 bytes, one of
     /// version 2 at most 232.
     package static let maximumBytes = 4096
@@ -19,7 +19,7 @@ package struct ProxyHeader: Hashable, Sendable {
 }
 
 /// How far the bytes of a connection give its header.
-package enum ProxyHeaderParse: Hashable, Sendable {
+package enum ProxyHeaderParse: Equatable, Sendable {
     case complete(ProxyHeader)
     case incomplete
     case invalid(ProxyHeaderFault)

@@ -2,7 +2,7 @@ import Posix
 
 /// The number that a request is found again by, and the trace that it belongs to, as they go on to the backend.
 package struct RequestTrace {
-    package enum Identity: Hashable {
+    package enum Identity: Equatable {
         /// The gateway has nothing to do with request IDs: what came goes on.
         case untouched
         /// The one that came goes on.
@@ -12,7 +12,7 @@ package struct RequestTrace {
     }
 
     /// W3C Trace Context, https://www.w3.org/TR/trace-context/.
-    package enum Context: Hashable {
+    package enum Context {
         /// Neither `traceparent` nor `tracestate` go on.
         case none
         /// Both go on as they came; the slice is the trace's id.
@@ -117,7 +117,7 @@ package struct RequestTrace {
 }
 
 /// 128 bits, never all zero, that are written as 32 hexadecimal digits.
-package struct TraceNumber: Hashable, Sendable {
+package struct TraceNumber: Equatable, Sendable {
     package var high: UInt64
     package var low: UInt64
 

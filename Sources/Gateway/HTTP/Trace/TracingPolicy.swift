@@ -1,5 +1,5 @@
 /// How a request gets the number by which it is found again in all logs, and what of W3C Trace Context goes on.
-package struct TracingPolicy: Hashable, Sendable {
+package struct TracingPolicy: Equatable, Sendable {
     /// The raw value is the name in files.
     package enum RequestID: String, Hashable, Sendable, CaseIterable {
         /// Every request gets a new one, but for those of trusted proxies, which may bring their own.

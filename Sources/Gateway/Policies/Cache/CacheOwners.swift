@@ -3,8 +3,8 @@ import Raft
 import TLS
 
 /// The nodes that bring each other what their caches have.
-package struct CacheNodes: Hashable, Sendable {
-    package struct Member: Hashable, Sendable {
+package struct CacheNodes: Equatable, Sendable {
+    package struct Member: Equatable, Sendable {
         package var id: UInt64
         /// Of its Raft port.
         package var address: SocketAddress

@@ -1,5 +1,5 @@
 /// What of all caches is to be forgotten.
-package enum CachePurge: Hashable, Sendable {
+package enum CachePurge: Equatable, Sendable {
     case all
     /// A path with all below it, of one host or of all.
     case path(String, host: String?)

@@ -3,7 +3,7 @@ import Raft
 import TLS
 
 /// What a node says of the answer that it wants another one to bring.
-package struct OwnersTask: Hashable, Sendable {
+package struct OwnersTask: Equatable, Sendable {
     static let field: StaticString = "gwnode-cache"
 
     /// See `CacheRules.scope`: the other one has to serve the request in the same way.

@@ -1,6 +1,6 @@
 /// What a request said in a field by which its answer was chosen, RFC 9111 section 4.1.
-package struct SelectingField: Hashable, Sendable {
-    private enum Content: Hashable {
+package struct SelectingField: Equatable, Sendable {
+    private enum Content: Equatable {
         case absent
         /// The values of all fields of the name.
         case text([UInt8])

@@ -21,7 +21,7 @@ package final class BusyKeys: Sendable {
 }
 
 /// What one key did in about a minute.
-package struct BusyKey: Hashable, Sendable {
+package struct BusyKey: Equatable, Sendable {
     package var limit: String
     package var subject: String
     package var requests: UInt32

@@ -1,7 +1,7 @@
 import Posix
 
 /// What a key has used, as the time until it has everything again: nobody knows another node's clock.
-package struct LimitChange: Hashable, Sendable {
+package struct LimitChange: Equatable, Sendable {
     package var key: UInt64
     package var rest: Nanoseconds
 
@@ -12,7 +12,7 @@ package struct LimitChange: Hashable, Sendable {
 }
 
 /// What a node has let through by itself, as the owner of the counts or without one.
-package struct LimitUse: Hashable, Sendable {
+package struct LimitUse: Equatable, Sendable {
     package var key: UInt64
     /// As in a `LimitChange`.
     package var rest: Nanoseconds
@@ -35,7 +35,7 @@ package enum LimitStanding: UInt8, Hashable, Sendable {
 }
 
 /// What a node asks of the one that owns the counts.
-package struct LimitQuestion: Hashable, Sendable {
+package struct LimitQuestion: Equatable, Sendable {
     package var key: UInt64
     package var settings: LimitSettings
     /// Requests that wait for the answer.
@@ -54,7 +54,7 @@ package struct LimitQuestion: Hashable, Sendable {
     }
 }
 
-package struct LimitAnswer: Hashable, Sendable {
+package struct LimitAnswer: Equatable, Sendable {
     package var key: UInt64
     package var lent: UInt32
     /// After which there is something again, when less was lent than waited.
@@ -68,7 +68,7 @@ package struct LimitAnswer: Hashable, Sendable {
 }
 
 /// What nodes tell each other of rate limits.
-package enum LimitNote: Hashable, Sendable {
+package enum LimitNote: Equatable, Sendable {
     case changes([LimitChange])
     case questions([LimitQuestion])
     case answers([LimitAnswer])

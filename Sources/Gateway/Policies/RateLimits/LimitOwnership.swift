@@ -7,7 +7,7 @@ import Raft
 /// So a node goes on by itself only after the last word of an owner that is alive; and a new owner keeps to its part until the
 /// others have said what they used of theirs.
 struct LimitOwnership {
-    enum Course: Hashable {
+    enum Course: Equatable {
         case owner
         case borrower(of: NodeID)
         case part(of: UInt32)

@@ -1,7 +1,7 @@
 import Posix
 
 /// What a node may decide by itself about the counts of a cluster.
-package enum LimitMode: Hashable, Sendable {
+package enum LimitMode: Sendable {
     /// It owns them.
     case all
     /// Nobody owns them, and each of so many nodes has an equal part.

@@ -2,7 +2,7 @@ import Posix
 
 /// How often a key may ask, as GCRA counts: by one moment for each key, at which it may do again all that it may do at once. There
 /// are no windows at whose edges twice as much would pass.
-package struct LimitSettings: Hashable, Sendable {
+package struct LimitSettings: Equatable, Sendable {
     /// From one request to the next, in the long run.
     package let interval: Nanoseconds
     /// How many may come at once.
@@ -27,7 +27,7 @@ package struct LimitSettings: Hashable, Sendable {
 }
 
 /// What comes of a request that is limited.
-package enum LimitDecision: Hashable, Sendable {
+package enum LimitDecision: Equatable, Sendable {
     case admitted
     /// It may come again after this time.
     case refused(Nanoseconds)

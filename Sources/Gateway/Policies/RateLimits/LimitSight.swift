@@ -2,8 +2,8 @@ import Raft
 
 extension LimitAgent {
     /// What this node sees of the cluster.
-    package struct Sight: Hashable, Sendable {
-        package enum Role: Hashable, Sendable {
+    package struct Sight: Equatable, Sendable {
+        package enum Role: Equatable, Sendable {
             case owner
             case borrower(of: NodeID)
             /// Nobody leads.

@@ -1,7 +1,7 @@
 import Posix
 
 /// A request that somebody wants to know about.
-package struct ExplainedRequest: Hashable, Sendable {
+package struct ExplainedRequest: Equatable, Sendable {
     package var method: String
     /// With scheme and host.
     package var url: String
@@ -21,9 +21,9 @@ package struct ExplainedRequest: Hashable, Sendable {
 }
 
 /// The answer of `GET /v1/explain`.
-package struct ExplanationDocument: Codable, Hashable, Sendable {
+package struct ExplanationDocument: Codable, Sendable {
     /// What one step of a request decides.
-    package struct Step: Codable, Hashable, Sendable {
+    package struct Step: Codable, Sendable {
         package var step: String
         package var decision: String
     }

@@ -1,7 +1,7 @@
 /// A request as it would arrive, made from what somebody typed.
 package final class SampleRequest {
     /// Why there is no such request.
-    package enum Fault: Error, Hashable {
+    package enum Fault: Error, Equatable {
         case noAddress(String)
         case refused(HTTPFault)
     }
@@ -49,7 +49,7 @@ package final class SampleRequest {
 /// Finds routes as workers do, outside of them.
 package final class RouteFinder {
     /// A route and one of its paths, by their places.
-    package struct Place: Hashable, Sendable {
+    package struct Place: Sendable {
         package var route: Int
         package var path: Int
 

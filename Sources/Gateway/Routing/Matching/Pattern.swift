@@ -146,7 +146,7 @@ private struct PatternRun {
 }
 
 /// Some of a pattern's places.
-struct PlaceSet: Hashable, Sendable {
+struct PlaceSet: Sendable {
     private var low: UInt64 = 0
     private var high: UInt64 = 0
 

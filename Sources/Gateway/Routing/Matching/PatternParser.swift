@@ -1,5 +1,5 @@
 /// Why a text is no `Pattern`.
-package enum PatternFault: Error, Hashable {
+package enum PatternFault: Error {
     /// What stands there instead of an end.
     case unexpected(String)
     case unfinished

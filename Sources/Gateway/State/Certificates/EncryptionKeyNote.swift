@@ -3,7 +3,7 @@ import TLS
 import VirtualIP
 
 /// By which nodes give each other the key for secrets, over connections that are encrypted themselves.
-package enum EncryptionKeyNote: Hashable, Sendable {
+package enum EncryptionKeyNote: Sendable {
     /// Whoever has the key with this `id` is to send it.
     case ask(UInt64)
     case give(SealingKey)

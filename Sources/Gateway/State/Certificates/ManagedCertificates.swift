@@ -3,7 +3,7 @@ import Raft
 import TLS
 
 /// The certificates that the cluster gets by itself, with all that the next leader needs to go on. Private keys are sealed.
-package struct ManagedCertificates: Hashable, Sendable {
+package struct ManagedCertificates: Equatable, Sendable {
     /// By the address of the authority's directory. The keys of all are sealed with the same one.
     package internal(set) var accounts: [String: ACMEAccount] = [:]
     /// The one that is under way: there is never another beside it.
@@ -31,7 +31,7 @@ package struct ManagedCertificates: Hashable, Sendable {
     package var sealingKey: UInt64? { accounts.values.first?.key.key }
 }
 
-package struct ACMEAccount: Hashable, Sendable {
+package struct ACMEAccount: Equatable, Sendable {
     /// By which the authority knows it.
     package var address: String
     package var key: SealedSecret
@@ -44,7 +44,7 @@ package struct ACMEAccount: Hashable, Sendable {
     package static func purpose(_ directory: String) -> String { "account \(directory)" }
 }
 
-package struct CertificateOrder: Hashable, Sendable {
+package struct CertificateOrder: Equatable, Sendable {
     package var name: String
     package var directory: String
     /// By which the authority knows it.
@@ -63,7 +63,7 @@ package struct CertificateOrder: Hashable, Sendable {
     }
 }
 
-package struct ManagedCertificate: Hashable, Sendable {
+package struct ManagedCertificate: Equatable, Sendable {
     package var directory: String
     /// In PEM, followed by those of its issuers.
     package var chain: [UInt8]
@@ -87,7 +87,7 @@ package struct ManagedCertificate: Hashable, Sendable {
     package static func purpose(_ name: String) -> String { "certificate \(name)" }
 }
 
-package struct CertificateFailure: Hashable, Sendable {
+package struct CertificateFailure: Equatable, Sendable {
     /// In a row.
     package var count: UInt32
     package var reason: String
@@ -110,8 +110,8 @@ package struct CertificateFailure: Hashable, Sendable {
 }
 
 /// What the leader has come to.
-package struct CertificateChange: Hashable, Sendable {
-    package enum Change: Hashable, Sendable {
+package struct CertificateChange: Equatable, Sendable {
+    package enum Change: Equatable, Sendable {
         case account(directory: String, ACMEAccount)
         /// Begun, or further than it was.
         case order(CertificateOrder)

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 /// Who may ask for what routes keep for some.
-package struct Consumers: Hashable, Sendable {
+package struct Consumers: Equatable, Sendable {
     package internal(set) var entries: [String: Consumer] = [:]
 
     package init() {}
@@ -15,7 +15,7 @@ package struct Consumers: Hashable, Sendable {
     }
 }
 
-package struct Consumer: Hashable, Sendable {
+package struct Consumer: Equatable, Sendable {
     /// Sorted.
     package var groups: [String]
     /// The oldest first. Each suffices.
@@ -26,7 +26,7 @@ package struct Consumer: Hashable, Sendable {
 }
 
 /// What is kept of a key: nobody can show it who has only that.
-package struct ConsumerKey: Hashable, Sendable {
+package struct ConsumerKey: Equatable, Sendable {
     /// How the key begins, so that people can tell theirs apart.
     package var id: String
     package var digest: SecretDigest
@@ -63,8 +63,8 @@ package struct ConsumerSecret: Sendable {
 }
 
 /// What somebody wants to be different about one consumer.
-package struct ConsumerChange: Hashable, Sendable {
-    package enum Change: Hashable, Sendable {
+package struct ConsumerChange: Equatable, Sendable {
+    package enum Change: Equatable, Sendable {
         /// Makes the consumer, or gives it other groups.
         case put(groups: [String])
         case remove
@@ -87,7 +87,7 @@ package struct ConsumerChange: Hashable, Sendable {
     }
 }
 
-package enum ConsumerRefusal: Hashable, Sendable, CustomStringConvertible {
+package enum ConsumerRefusal: Equatable, Sendable, CustomStringConvertible {
     case unknown(String)
     case unknownKey(String, id: String)
     case noPassword(String)

@@ -2,7 +2,7 @@ import CCrypt
 import Glibc
 
 /// What is kept of a password: enough to know it again, which takes some 25 ms, and too little to find it.
-package struct PasswordHash: Hashable, Sendable {
+package struct PasswordHash: Equatable, Sendable {
     package enum Limit {
         /// In characters. libcrypt takes 511 bytes.
         package static let password = 8...100

@@ -1,8 +1,8 @@
 import Posix
 
 /// Keys of issuers by the URL from which they are. Nodes that start, or that can not reach an issuer, verify tokens by them.
-package struct IssuerKeys: Hashable, Sendable {
-    package struct Entry: Hashable, Sendable {
+package struct IssuerKeys: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
         package var keys: PublishedKeys
         /// When the issuer had them last, as far as the cluster was told.
         package var at: WallTime
@@ -48,7 +48,7 @@ package struct IssuerKeys: Hashable, Sendable {
 }
 
 /// An issuer has these keys; or none that count any more.
-package struct IssuerKeysChange: Hashable, Sendable {
+package struct IssuerKeysChange: Equatable, Sendable {
     package var url: String
     package var keys: PublishedKeys?
     package var at: WallTime

@@ -1,7 +1,7 @@
 import Posix
 
 /// Sets or deletes one key, if it is as the proposer expects.
-package struct KeyChange: Hashable, Sendable {
+package struct KeyChange: Equatable, Sendable {
     package var key: KeyName
     /// At most `KeySpace.Limit.valueBytes`; nil deletes the key.
     package var value: [UInt8]?
@@ -9,7 +9,7 @@ package struct KeyChange: Hashable, Sendable {
     package var at: WallTime
 
     /// How the key has to be for the change to happen: compare-and-set.
-    package enum Condition: Hashable, Sendable {
+    package enum Condition: Equatable, Sendable {
         case any
         case absent
         case present

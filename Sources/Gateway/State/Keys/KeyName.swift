@@ -37,7 +37,7 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
 }
 
 /// Counts the changes to the key space; the first one is 1. A key has the revision of its last change.
-package struct KeyRevision: Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct KeyRevision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
     /// Before the first change.

@@ -4,7 +4,7 @@ import Posix
 ///
 /// Not part of `ClusterState`, which every thread gets a copy of whenever it changes: keys may change thousands of
 /// times a second, and nothing that the gateway serves depends on them.
-package struct KeySpace: Hashable, Sendable {
+package struct KeySpace: Equatable, Sendable {
     /// Upper limits on what is kept, low enough for every snapshot to carry all of it.
     package enum Limit {
         package static let keys = 4096
@@ -60,7 +60,7 @@ package struct KeySpace: Hashable, Sendable {
 }
 
 /// What is kept under a key.
-package struct KeyRecord: Hashable, Sendable {
+package struct KeyRecord: Equatable, Sendable {
     /// Bytes that mean nothing to the gateway.
     package var value: [UInt8]
     package var revision: KeyRevision

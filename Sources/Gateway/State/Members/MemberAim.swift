@@ -15,8 +15,8 @@ package enum MemberAim: String, Hashable, Sendable, CaseIterable {
 }
 
 /// A wish of the operator that concerns one member.
-package struct MemberChange: Hashable, Sendable {
-    package enum Wish: Hashable, Sendable {
+package struct MemberChange: Equatable, Sendable {
+    package enum Wish: Equatable, Sendable {
         /// `votes` is false for a learner for good.
         case add(MemberRecord, votes: Bool)
         case promote(NodeID)
@@ -39,7 +39,7 @@ package struct MemberChange: Hashable, Sendable {
 }
 
 /// The wish that another voter leads.
-package struct LeadershipMove: Hashable, Sendable {
+package struct LeadershipMove: Equatable, Sendable {
     /// nil: the voter that is closest behind.
     package var target: NodeID?
     package var author: String
@@ -53,7 +53,7 @@ package struct LeadershipMove: Hashable, Sendable {
 }
 
 /// Why a change of members or of the leader is not made.
-package enum MemberRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+package enum MemberRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case alreadyMember(NodeID)
     case notMember(NodeID)
     case removedBefore(NodeID)

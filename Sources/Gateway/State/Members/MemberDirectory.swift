@@ -6,7 +6,7 @@ import Raft
 ///
 /// The node file's addresses win over the replicated ones for the peers that it lists: an operator who moves a node
 /// edits the files, and a moved node could not announce itself to nodes that look for it at its old address.
-package struct MemberDirectory: Hashable, Sendable {
+package struct MemberDirectory: Equatable, Sendable {
     package enum Standing: String, Codable, Hashable, Sendable, CaseIterable {
         case voter
         case learner
@@ -19,7 +19,7 @@ package struct MemberDirectory: Hashable, Sendable {
         case leaving
     }
 
-    package struct Entry: Hashable, Sendable {
+    package struct Entry: Equatable, Sendable {
         package var id: NodeID
         package var name: String
         /// Empty when nobody has said it yet.

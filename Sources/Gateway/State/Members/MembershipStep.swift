@@ -4,7 +4,7 @@ import Raft
 ///
 /// Members are added before any is removed, and the leader itself goes last, after it has handed leadership over, so
 /// that removing it costs no more than a planned move.
-package enum MembershipStep: Hashable, Sendable {
+package enum MembershipStep: Equatable, Sendable {
     case change(MembershipChange)
     /// The leader is to be removed or is drained: another voter has to lead.
     case handOver(to: NodeID)

@@ -19,7 +19,7 @@ package struct BackendNameKey: Hashable, Comparable, Sendable, CustomStringConve
 }
 
 /// What the names of upstreams stand for, the same for all nodes.
-package struct NamedBackends: Hashable, Sendable {
+package struct NamedBackends: Equatable, Sendable {
     /// Each has at least one endpoint. An address that the configuration has, too, is in none.
     package internal(set) var entries: [BackendNameKey: [DNSEndpoint]] = [:]
 
@@ -45,8 +45,8 @@ extension DNSEndpoint {
 }
 
 /// The leader has other answers than the cluster.
-package struct NamesChange: Hashable, Sendable {
-    package struct Name: Hashable, Sendable {
+package struct NamesChange: Equatable, Sendable {
+    package struct Name: Equatable, Sendable {
         package var key: BackendNameKey
         /// Empty: the name is no longer wanted.
         package var endpoints: [DNSEndpoint]

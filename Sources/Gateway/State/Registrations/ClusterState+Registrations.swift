@@ -67,7 +67,7 @@ extension ClusterState {
 }
 
 /// A backend says that it is there, or that something about it has changed.
-package struct RegistrationChange: Hashable, Sendable {
+package struct RegistrationChange: Equatable, Sendable {
     package var key: RegistrationKey
     package var registration: Registration
     package var at: WallTime
@@ -80,7 +80,7 @@ package struct RegistrationChange: Hashable, Sendable {
 }
 
 /// A backend says that it goes.
-package struct RegistrationRemoval: Hashable, Sendable {
+package struct RegistrationRemoval: Equatable, Sendable {
     package var key: RegistrationKey
     package var at: WallTime
 

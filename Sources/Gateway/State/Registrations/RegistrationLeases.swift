@@ -5,7 +5,7 @@ import Raft
 ///
 /// Deadlines are the leader's own and not replicated. A new leader grants every registration its whole time anew, so
 /// that an election costs no backend that is alive its place; a dead one stays that much longer.
-package struct RegistrationLeases: Hashable, Sendable {
+package struct RegistrationLeases: Sendable {
     private var term: Term?
     /// By serial.
     private var deadlines: [UInt64: Instant] = [:]
@@ -51,7 +51,7 @@ extension Registration {
 
 /// The renewals that this node was asked for of late: it tells the leader of each in several reports, so that one may
 /// be lost on the way.
-package struct RecentRenewals: Hashable, Sendable {
+package struct RecentRenewals: Sendable {
     /// For which a renewal is told. A registration may live that much longer than its time.
     package static let span = Nanoseconds.seconds(2)
 

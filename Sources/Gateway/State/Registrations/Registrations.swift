@@ -18,7 +18,7 @@ package struct RegistrationKey: Hashable, Comparable, Sendable, CustomStringConv
 }
 
 /// A backend that says of itself that it is there, for as long as it goes on saying so.
-package struct Registration: Hashable, Sendable {
+package struct Registration: Equatable, Sendable {
     package var address: SocketAddress
     /// As of a configured backend, `BackendEdit.weights`.
     package var weight: Int
@@ -33,8 +33,8 @@ package struct Registration: Hashable, Sendable {
 }
 
 /// All registrations. When they run out is not in the replicated state: renewals would fill the log.
-package struct Registrations: Hashable, Sendable {
-    package struct Entry: Hashable, Sendable {
+package struct Registrations: Equatable, Sendable {
+    package struct Entry: Equatable, Sendable {
         package var registration: Registration
         /// The number of the change that made it so, by which renewals name it.
         package var serial: UInt64
@@ -85,7 +85,7 @@ package struct Registrations: Hashable, Sendable {
 }
 
 /// Why a registration is not taken or not removed.
-package enum RegistrationRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case configured(BackendKey)
     case taken(BackendKey, by: String)
     case unknown(RegistrationKey)

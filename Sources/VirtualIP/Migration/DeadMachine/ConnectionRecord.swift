@@ -77,7 +77,7 @@ extension TCPConnectionImage {
 }
 
 /// Records as they travel from node to node.
-package struct ConnectionRecords: Hashable, Sendable {
+package struct ConnectionRecords: Equatable, Sendable {
     /// Of one note; some 60 bytes each.
     package static let limit = 4096
     private static let version: UInt8 = 2

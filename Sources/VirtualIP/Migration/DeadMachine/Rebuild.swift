@@ -17,7 +17,7 @@ import Posix
 ///
 /// `ConnectionEndings` has the clients learn of an end.
 package struct Rebuild: Sendable {
-    package enum Action: Hashable, Sendable {
+    package enum Action: Equatable, Sendable {
         /// Send `TCPSegment(asking:)`.
         case ask(ConnectionRecord)
         /// The connection is to go on here, after so many bytes that the client has to send again.
@@ -27,7 +27,7 @@ package struct Rebuild: Sendable {
     }
 
     /// What became of the connections.
-    package struct Tally: Hashable, Sendable {
+    package struct Tally: Sendable {
         /// They go on; those that have to send something again may end later, and count twice then.
         package var restored = 0
         package var ended = 0

@@ -1,7 +1,7 @@
 import Posix
 
 /// What a TCP header says (RFC 9293, section 3.1), without its checksum.
-package struct TCPSegment: Hashable, Sendable {
+package struct TCPSegment: Equatable, Sendable {
     package struct Flags: OptionSet, Hashable, Sendable {
         package let rawValue: UInt8
         package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -12,7 +12,7 @@ package struct TCPSegment: Hashable, Sendable {
     }
 
     /// Of RFC 7323, section 3.
-    package struct Timestamps: Hashable, Sendable {
+    package struct Timestamps: Equatable, Sendable {
         package var value: UInt32
         package var echo: UInt32
 

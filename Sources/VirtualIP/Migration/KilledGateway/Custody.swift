@@ -11,7 +11,7 @@ package final class Custody: Sendable {
     package static let capacity = 65_536
 
     /// Of one connection, as it is written behind the descriptor that is passed.
-    package struct Entry: Hashable, Sendable {
+    package struct Entry: Sendable {
         /// In the table.
         package var place: UInt32
         package var generation: UInt64

@@ -1,7 +1,7 @@
 import Posix
 
 /// What a killed gateway leaves to the next holder of its addresses.
-package struct OrphanList: Hashable, Sendable {
+package struct OrphanList: Equatable, Sendable {
     private static let version: UInt8 = 2
 
     /// Connections at rest: they go on.

@@ -5,8 +5,8 @@ import Raft
 /// connections that were left: the holder asks for parts of their description until it has all.
 ///
 /// Signed, like a `ReleaseNotice`, with the key of the gateway that is gone.
-package struct OrphanNote: Hashable, Sendable {
-    package enum Content: Hashable, Sendable {
+package struct OrphanNote: Equatable, Sendable {
+    package enum Content: Equatable, Sendable {
         /// `holder` leads in `term`, holds the addresses, and wants up to `count` parts from the byte `offset` on.
         case ask(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
         /// Bytes from `offset` on, of `total`.

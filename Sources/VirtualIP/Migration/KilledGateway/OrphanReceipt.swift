@@ -3,13 +3,13 @@ import Posix
 /// Puts the parts of a list of orphaned connections together, and decides for which to ask when.
 ///
 /// A pure core: parts and times in, questions out.
-package struct OrphanReceipt: Hashable, Sendable {
+package struct OrphanReceipt: Sendable {
     /// A question whose answer does not come is asked again.
     package static let retry = Nanoseconds.milliseconds(5)
     /// Of the description of all connections.
     package static let byteLimit = 64 << 20
 
-    package struct Question: Hashable, Sendable {
+    package struct Question: Sendable {
         package var offset: UInt32
         package var count: UInt32
     }

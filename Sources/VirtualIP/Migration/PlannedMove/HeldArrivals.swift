@@ -5,11 +5,11 @@ import Posix
 /// them, and then passes them on to it. A lost SYN would cost its client a second, a lost request a fifth of one.
 ///
 /// A pure core: packets in, packets out.
-package struct HeldArrivals: Hashable, Sendable {
+package struct HeldArrivals: Sendable {
     package typealias Hardware = [UInt8]
 
     /// Which segments are kept.
-    package enum Scope: Hashable, Sendable {
+    package enum Scope: Sendable {
         /// Those that ask for a new connection.
         case newConnections
         /// All, because the next holder goes on with the open connections.
@@ -17,7 +17,7 @@ package struct HeldArrivals: Hashable, Sendable {
     }
 
     /// A packet as it lies on the link behind the link's own header.
-    package struct Packet: Hashable, Sendable {
+    package struct Packet: Equatable, Sendable {
         package var bytes: [UInt8]
         package var version: IPVersion
 
@@ -27,11 +27,11 @@ package struct HeldArrivals: Hashable, Sendable {
         }
     }
 
-    package enum IPVersion: Hashable, Sendable {
+    package enum IPVersion: Equatable, Sendable {
         case four, six
     }
 
-    package struct Forward: Hashable, Sendable {
+    package struct Forward: Sendable {
         package var packet: Packet
         package var target: Hardware
     }
@@ -42,7 +42,7 @@ package struct HeldArrivals: Hashable, Sendable {
         package static let bytes = 8 << 20
     }
 
-    private struct Held: Hashable, Sendable {
+    private struct Held: Equatable, Sendable {
         var address: IPAddress
         var packet: Packet
         var asksForConnection: Bool

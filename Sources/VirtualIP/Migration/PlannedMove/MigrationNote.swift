@@ -1,7 +1,7 @@
 import Posix
 
 /// What two nodes tell each other so that open connections of clients can move from one to the other.
-package enum MigrationNote: Hashable, Sendable {
+package enum MigrationNote: Equatable, Sendable {
     case offer(MigrationOffer)
     /// Answers the last offer: so many connections go on here once this node holds their addresses.
     case taken(move: UInt64, count: Int)

@@ -1,7 +1,7 @@
 import Posix
 
 /// Connections of one move that a node hands over to the next holder of their addresses, or a part of them.
-package struct MigrationOffer: Hashable, Sendable {
+package struct MigrationOffer: Equatable, Sendable {
     /// The connections of one offer; one alone may have more bytes.
     package static let bytes = 128 << 10
     /// Connections of one offer.

@@ -3,7 +3,7 @@ import Posix
 
 /// Which addresses this node listens on for clients, besides those that the loopback provider opens and closes with
 /// the virtual addresses.
-struct ListenerPlan: Equatable {
+struct ListenerPlan {
     struct Endpoint: Hashable {
         var address: SocketAddress
         /// A virtual address, which may not be on this machine at the moment.

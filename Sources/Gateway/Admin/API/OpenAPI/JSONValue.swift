@@ -1,5 +1,5 @@
 /// A JSON document made by code. Objects are written with sorted keys.
-package indirect enum JSONValue: Hashable, Sendable, Encodable {
+package indirect enum JSONValue: Equatable, Sendable, Encodable {
     case null
     case boolean(Bool)
     case integer(Int)

@@ -28,7 +28,7 @@ extension AdminRoute {
 }
 
 /// The body of `PUT /v1/routes/{route}/weights/{upstream}`.
-package struct RouteWeightDocument: Codable, Hashable, Sendable, DescribedDocument {
+package struct RouteWeightDocument: Codable, Sendable, DescribedDocument {
     package var weight: Int
 
     package init(weight: Int) { self.weight = weight }

@@ -3,7 +3,7 @@ import Posix
 import Raft
 
 /// What a request to the admin API asks for, with every value read.
-package enum AdminRoute: Hashable, Sendable {
+package enum AdminRoute: Sendable {
     case dashboard
     case live
     case ready

@@ -1,5 +1,5 @@
 /// In which order the streams of a connection are sent, RFC 9218 section 4.
-package struct StreamPriority: Hashable, Sendable {
+package struct StreamPriority: Equatable, Sendable {
     /// From 0, the first, to 7.
     package private(set) var urgency: UInt8 = 3
     /// It takes turns with others of the same urgency. For whoever says nothing, so that a long answer does not hold up the others.

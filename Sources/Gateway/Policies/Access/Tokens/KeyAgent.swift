@@ -10,13 +10,13 @@ import Raft
 package struct KeyAgent: Sendable {
     package typealias Source = TokenSettings.Keys
 
-    package enum Role: Hashable, Sendable {
+    package enum Role: Equatable, Sendable {
         /// Asks the issuers, from this moment on.
         case reader(from: Instant)
         case follower(of: NodeID)
     }
 
-    package enum Output: Hashable, Sendable {
+    package enum Output: Equatable, Sendable {
         case read(Source)
         case take(Source, IssuerKeys.Entry)
         case send(KeyNote, to: NodeID)

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 /// Who waits for the keys of an issuer.
-package enum KeyWaiter: Hashable, Sendable {
+package enum KeyWaiter: Sendable {
     case request(PausedRequest)
     /// It has requests that wait.
     case node(NodeID)

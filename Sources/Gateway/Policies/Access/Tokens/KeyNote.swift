@@ -13,7 +13,7 @@ package enum KeyOutcome: UInt8, Hashable, Sendable {
 }
 
 /// What nodes tell each other of the keys of issuers, so that one asks for all.
-package enum KeyNote: Hashable, Sendable {
+package enum KeyNote: Equatable, Sendable {
     /// The receiver leads, and is to ask the issuer.
     case want(url: String)
     /// - Parameter keys: the last good ones.

@@ -1,7 +1,7 @@
 import Posix
 
 /// The public keys of an issuer as nodes tell them to each other. Secrets stay where they were read.
-package struct PublishedKeys: Hashable, Sendable {
+package struct PublishedKeys: Equatable, Sendable {
     package enum Limit {
         package static let keys = TokenKeys.most
         package static let nameBytes = 1024
@@ -9,7 +9,7 @@ package struct PublishedKeys: Hashable, Sendable {
         package static let bytes = 64 << 10
     }
 
-    package struct Key: Hashable, Sendable {
+    package struct Key: Equatable, Sendable {
         /// As tokens name it.
         package var id: String?
         /// The name of the only one for which it is: a newer program can know more of them.

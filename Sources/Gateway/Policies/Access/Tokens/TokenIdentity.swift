@@ -1,7 +1,7 @@
 import Posix
 
 /// Who shows a token that a key has verified.
-package struct TokenIdentity: Hashable, Sendable {
+package struct TokenIdentity: Equatable, Sendable {
     package enum Limit {
         package static let textBytes = 256
         /// As many as Microsoft Entra ID puts into a token.
@@ -19,7 +19,7 @@ package struct TokenIdentity: Hashable, Sendable {
 }
 
 /// Why a token is not enough, although its signature may be right.
-package enum TokenObjection: Error, Hashable, Sendable, CustomStringConvertible {
+package enum TokenObjection: Error, Equatable, Sendable, CustomStringConvertible {
     case issuer, audience, expired, notYetValid, noEnd
     case claim(String)
     case noConsumer(String)

@@ -2,7 +2,7 @@ import COpenSSL
 import TLS
 
 /// Why a text has no key by which tokens could be verified.
-package struct TokenKeyFault: Error, Hashable, Sendable, CustomStringConvertible {
+package struct TokenKeyFault: Error, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }

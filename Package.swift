@@ -22,6 +22,9 @@ let test =
             ], .when(configuration: .release))
     ]
 
+/// Small modules are compiled beside larger ones, so that a second batch would only do some of the work twice.
+let smallTest = test + [.unsafeFlags(["-driver-batch-count", "1"], .when(configuration: .release))]
+
 /// The product carries the runtimes of Swift and C++ in itself, so that one file can be copied to a gateway machine. Only how
 /// it is linked differs from the tests, so that both share what is compiled. Nothing is loaded that would look for symbols of
 /// ours. Relocations stay unpacked: loaders before glibc 2.36 can not read packed ones.
@@ -86,18 +89,18 @@ let package = Package(
         .executableTarget(
             name: "write-mutants", dependencies: ["Posix"], path: "Tests/Mutants", exclude: ["Hunt"],
             swiftSettings: strict),
-        .testTarget(name: "TLSTests", dependencies: ["TLS", "Posix"], swiftSettings: test),
-        .testTarget(name: "PosixTests", dependencies: ["CLinux", "Posix"], swiftSettings: test),
+        .testTarget(name: "TLSTests", dependencies: ["TLS", "Posix"], swiftSettings: smallTest),
+        .testTarget(name: "PosixTests", dependencies: ["CLinux", "Posix"], swiftSettings: smallTest),
         .target(
             name: "FuzzTargets", dependencies: ["Raft", "Posix"], path: "Tests/Fuzz/Raft", swiftSettings: strict),
         .testTarget(
             name: "RaftTests", dependencies: ["FuzzTargets", "Simulation", "Raft", "TLS", "Ports", "Posix"],
-            swiftSettings: test),
-        .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: test),
+            swiftSettings: smallTest),
+        .testTarget(name: "SimulationTests", dependencies: ["Simulation", "Raft"], swiftSettings: smallTest),
         .testTarget(
             name: "VirtualIPTests",
             dependencies: ["CLinux", "Namespaces", "Posix", "Raft", "SpreadSimulation", "VirtualIP", "Waiting"],
-            swiftSettings: test),
+            swiftSettings: smallTest),
         .testTarget(
             name: "GatewayTests",
             dependencies: [
@@ -111,14 +114,14 @@ let package = Package(
         .testTarget(
             name: "gwnodeTests",
             dependencies: ["CLinux", "gwnode", "Gateway", "VirtualIP", "Raft", "TLS", "Ports", "Posix"],
-            swiftSettings: test),
+            swiftSettings: smallTest),
         .testTarget(
             name: "ClusterTests",
             dependencies: ["CLinux", "Gateway", "NameServer", "Raft", "TLS", "Ports", "Posix", "Waiting", "gwnode"],
-            swiftSettings: test),
+            swiftSettings: smallTest),
         .testTarget(
             name: "NetworkTests",
             dependencies: ["CLinux", "Gateway", "Namespaces", "Ports", "Posix", "VirtualIP", "Waiting"],
-            exclude: ["random-faults"], swiftSettings: test),
+            exclude: ["random-faults"], swiftSettings: smallTest),
     ]
 )

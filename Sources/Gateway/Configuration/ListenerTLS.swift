@@ -34,8 +34,3 @@ package struct ListenerTLS: Equatable, Sendable {
         self.acme = acme
     }
 }
-
-extension GatewayConfiguration {
-    /// The port of a listener.
-    func port(of listener: String) -> UInt16? { listeners.first { $0.name == listener }?.port }
-}

@@ -93,11 +93,6 @@ package struct RuntimeRegistry: ~Copyable {
 
     func gate(of upstream: String) -> UnsafeMutablePointer<UpstreamGate>? { upstreams[upstream]?.runtime.gate }
 
-    /// Requests that this node has under way at the backend.
-    package func activeRequests(_ key: BackendKey) -> Int {
-        runtime(key)?.counters.pointee.activeRequests.load(ordering: .relaxed) ?? 0
-    }
-
     /// How traffic showed that the backend fails, while it is avoided for that.
     package func avoidance(_ key: BackendKey, at now: Instant) -> BackendAvoidance? {
         runtime(key)?.avoidance(at: now)

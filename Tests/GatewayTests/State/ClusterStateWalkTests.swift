@@ -32,7 +32,8 @@ private struct CommandSource {
             let backends = Set((0..<random.below(6)).map { _ in backend() }).sorted()
             return .applyConfiguration(
                 ConfigurationChange(
-                    source: String(repeating: "x", count: Int(random.below(400_000))), backends: backends,
+                    source: String(repeating: String(repeating: "x", count: 100), count: Int(random.below(4000))),
+                    backends: backends,
                     virtualAddresses: [],
                     expectedRevision: random.below(2) == 0 ? nil : Revision(UInt64(random.below(3)) + revision.number),
                     author: "eva", at: stamp))

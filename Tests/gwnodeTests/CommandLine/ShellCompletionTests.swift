@@ -23,9 +23,10 @@ import gwnode
 
     /// Every word of the command line is there, whichever the shell.
     @Test(arguments: ShellCompletion.allCases) func scriptsKnowAllCommands(shell: ShellCompletion) {
+        let script = shell.script
         for command in CommandName.allCases {
-            for word in command.words { #expect(shell.script.contains(word)) }
-            for option in command.syntax.options { #expect(shell.script.contains(option.name.dropFirst(2))) }
+            for word in command.words { #expect(script.contains(word)) }
+            for option in command.syntax.options { #expect(script.contains(option.name.dropFirst(2))) }
         }
     }
 

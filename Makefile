@@ -13,8 +13,7 @@ ARCHIVES = $(CURDIR)/.build/archives
 CHECK = $(CURDIR)/.build/debug/gwnodePackageTests.xctest --testing-library swift-testing
 # What `swift test` would run; by itself it needs no lock, so that several can run at a time.
 TEST = $(CURDIR)/.build/release/gwnodePackageTests.xctest --testing-library swift-testing
-PARTS = $(addprefix test-,units clusters Clients Packaging networks faults Upgrade API Docs Browser Released TLS)
-SIDE_BY_SIDE = $(MAKE) --keep-going --output-sync=line --no-print-directory
+PARTS = $(addprefix test-,units clusters Clients ACME Packaging networks API Docs Browser faults Upgrade Released TLS)
 PACKAGES = .build/packages
 PREFIX ?= /usr/local
 BASE_PORT ?= 8080
@@ -22,7 +21,7 @@ FUZZ_SECONDS ?= 60
 SEEDS ?= 1000000000
 SECONDS ?= 600
 
-.PHONY: help deps checkers archives build build-tests demo check test test-ACME $(PARTS) lint fuzz sanitize soak \
+.PHONY: help deps checkers archives build build-tests demo check test $(PARTS) lint fuzz sanitize soak \
 	write-mutants mutants format docs/configuration.md deb dist image install clean
 
 help:
@@ -67,11 +66,11 @@ build-tests: archives write-mutants
 	$(BUILD) $(RELEASE) --build-tests
 
 # The compiler works on the largest module with one processor only; the other one has time for the rest. Tests wait more than
-# they work, so that three parts go side by side. Units take all the processor time that they get, and so are nice to the others.
-# ACME only waits for certificates to age, and takes no place among the three.
+# they work, so that four parts go side by side. Units take all the processor time that they get, and so are nice to the others.
+# Long parts begin first, and those that measure faults when the units are nearly done.
 test:
 	$(MAKE) -j 2 build-tests mutants checkers
-	$(SIDE_BY_SIDE) -j 2 test-ACME & acme=$$!; $(SIDE_BY_SIDE) -j 3 $(PARTS) && wait $$acme
+	$(MAKE) -j 4 --keep-going --output-sync=line --no-print-directory $(PARTS)
 
 test-clusters:
 	GWNODE_BINARY=$(PRODUCT) Tests/apart $(TEST) --no-parallel --filter ClusterTests

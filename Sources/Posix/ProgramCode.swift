@@ -13,12 +13,16 @@ package enum ProgramCode {
 
     /// Of proc_pid_maps(5), the ranges that are mapped from a file and were never written to, so that each page is still as it
     /// is in the file: code, and the beginning of a file, where its symbols and relocations are. What can only be read
-    /// elsewhere may have been relocated before.
+    /// elsewhere may have been relocated before; in a small library, that maps the first page of the file once more.
     package static func ranges(in maps: [UInt8]) -> [Range<UInt>] {
-        maps.split(separator: UInt8(ascii: "\n")).compactMap { line in
+        var files: Set<Substring> = []
+        return maps.split(separator: UInt8(ascii: "\n")).compactMap { line in
             let fields = String(decoding: line, as: UTF8.self).split(separator: " ", maxSplits: 5)
-            guard fields.count == 6, fields[5].drop(while: { $0 == " " }).hasPrefix("/") else { return nil }
-            guard fields[1] == "r-xp" || fields[1] == "r--p" && UInt(fields[2], radix: 16) == 0 else { return nil }
+            guard fields.count == 6 else { return nil }
+            let file = fields[5].drop { $0 == " " }
+            guard file.hasPrefix("/") else { return nil }
+            let isBeginning = files.insert(file).inserted && UInt(fields[2], radix: 16) == 0
+            guard fields[1] == "r-xp" || fields[1] == "r--p" && isBeginning else { return nil }
             let bounds = fields[0].split(separator: "-").compactMap { UInt($0, radix: 16) }
             return bounds.count == 2 && bounds[0] < bounds[1] ? bounds[0]..<bounds[1] : nil
         }

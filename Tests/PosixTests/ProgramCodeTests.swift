@@ -20,6 +20,17 @@ import Testing
         #expect(ProgramCode.ranges(in: []) == [])
     }
 
+    @Test func relocationsInTheFirstPageOfASmallLibraryStay() {
+        let maps = """
+            7f001000-7f002000 r-xp 00000000 fe:00 41   /usr/lib/by-gold.so
+            7f002000-7f003000 r--p 00000000 fe:00 41   /usr/lib/by-gold.so
+            7f011000-7f012000 r--p 00000000 fe:00 42   /usr/lib/by-lld.so
+            7f012000-7f013000 r-xp 00000000 fe:00 42   /usr/lib/by-lld.so
+            7f013000-7f014000 r--p 00000000 fe:00 42   /usr/lib/by-lld.so
+            """
+        #expect(ProgramCode.ranges(in: Array(maps.utf8)).map(\.lowerBound) == [0x7f001000, 0x7f011000, 0x7f012000])
+    }
+
     @Test func codeLeavesMemoryAndWhatWasWrittenStays() throws {
         let pages = 64
         let code = try Mapping(pages: pages, PROT_READ | PROT_EXEC)

@@ -1,13 +1,13 @@
 import Glibc
 
-/// A Unix address without a file, which is free again when the socket that has it is closed.
+/// A Unix socket address in the abstract namespace (unix(7)). It has no file, and the name is released when the socket
+/// bound to it is closed.
 package struct AbstractAddress {
     private let name: String
 
-    /// `name` has to fit into 107 bytes.
+    /// - Parameter name: The address, at most 107 bytes long.
     package init(_ name: String) { self.name = name }
 
-    /// Calls `body` with what bind(2) and connect(2) take.
     package func with<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)

@@ -1,13 +1,14 @@
 import CLinux
 import Glibc
 
-/// A child process whose output is read as it comes, so that it never waits for a reader, and of which the end is kept.
+/// A child process whose output is drained as it arrives, so that the child never blocks on a full pipe. Only the tail
+/// of the output is retained.
 package final class CapturedProcess {
     package let process: ChildProcess
     private let limit: Int
-    /// Nil once nobody can write to it any more.
+    /// The read end of the output pipe, or nil once all writers have closed it.
     private var pipe: FileDescriptor?
-    /// The last bytes that it wrote, at most as many as were asked for.
+    /// The last bytes that the child wrote, at most `maxOutputBytes`.
     package private(set) var output: [UInt8] = []
 
     package init(
@@ -17,20 +18,20 @@ package final class CapturedProcess {
         guard clinux_pipe(&ends) == 0 else { throw SystemError("pipe2") }
         let source = FileDescriptor(owning: ends[0])
         let sink = FileDescriptor(owning: ends[1])
-        // Programs do not expect that what they print may have to wait.
+        // Programs expect blocking output, so clear O_NONBLOCK on the write end.
         _ = fcntl(sink.raw, F_SETFL, 0)
         process = try ChildProcess(path, arguments, output: sink.raw, environment: environment)
         self.limit = limit
         pipe = consume source
     }
 
-    /// To be polled for reading; -1 once there is nothing more to read.
+    /// The descriptor to poll for the child's output, or -1 after end of file.
     package var descriptor: Int32 { pipe?.raw ?? -1 }
 
-    /// As many buffers as a pipe holds: one who writes without end is not read without end.
+    /// Bounds one `read()` so that a child that writes endlessly cannot stall the caller. A pipe holds 16 buffers.
     private static let rounds = 16
 
-    /// Takes what is there.
+    /// Appends the child's available output to `output` without blocking.
     package func read() {
         var buffer = [UInt8](repeating: 0, count: limit)
         for _ in 0..<Self.rounds {

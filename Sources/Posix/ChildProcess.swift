@@ -2,12 +2,12 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// A process that this one started. It is reaped when `poll` or `wait` first finds it ended.
+/// A process spawned by this one. It is reaped when `poll` or `wait` first finds that it has terminated.
 package final class ChildProcess: Sendable {
     package enum End: Equatable, Sendable, CustomStringConvertible {
         case exited(status: Int32)
         case killed(signal: Int32)
-        /// Somebody else was told how.
+        /// The child was reaped elsewhere, so its exit status is lost.
         case unseen
 
         package var description: String {
@@ -22,10 +22,13 @@ package final class ChildProcess: Sendable {
     package let pid: pid_t
     private let ending = Mutex<End?>(nil)
 
-    /// Starts `path` with `arguments` (the program's name not among them) in this process's environment.
+    /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
+    /// `environment`.
     ///
-    /// Standard input is `input`, a descriptor, or /dev/null. Standard output and error go to `output`, a descriptor, or
-    /// stay as they are. It begins in `directory`, this process's own unless told.
+    /// - Parameter arguments: The arguments without the program name.
+    /// - Parameter input: The descriptor for standard input, or nil for /dev/null.
+    /// - Parameter output: The descriptor for standard output and error, or nil to inherit both.
+    /// - Parameter directory: The working directory, or nil to inherit it.
     package init(
         _ path: String, _ arguments: [String], input: Int32? = nil, output: Int32? = nil, environment: [String] = [],
         directory: String? = nil
@@ -43,8 +46,8 @@ package final class ChildProcess: Sendable {
             posix_spawn_file_actions_adddup2(&actions, output, STDERR_FILENO)
         }
         if let directory { clinux_spawn_in(&actions, directory) }
-        // A child must not inherit the signals that this process blocks in order to read them, nor those that it ignores:
-        // many programs rely on being ended by SIGPIPE.
+        // The child must not inherit the signals that this process blocks (for signalfd) or ignores: many programs rely
+        // on being killed by SIGPIPE.
         var attributes = posix_spawnattr_t()
         posix_spawnattr_init(&attributes)
         defer { posix_spawnattr_destroy(&attributes) }
@@ -67,27 +70,26 @@ package final class ChildProcess: Sendable {
         pid = started
     }
 
-    /// Does nothing once the end is known, so that a process which got the same pid later is never hit.
+    /// Signals the child. Does nothing once the child has been reaped, so a process that reuses the PID is never hit.
     package func signal(_ number: Int32) {
         ending.withLock { ending in
             if ending == nil { _ = kill(pid, number) }
         }
     }
 
-    /// The same to all processes that it has started and that did not leave its group.
+    /// Signals the child's whole process group. Does nothing once the child has been reaped.
     package func signalGroup(_ number: Int32) {
         ending.withLock { ending in
             if ending == nil { _ = kill(-pid, number) }
         }
     }
 
-    /// How the process ended; nil while it runs.
+    /// Returns how the child terminated, or nil if it is still running.
     package func poll() -> End? { reap(options: WNOHANG) }
 
-    /// Waits for the end.
     package func wait() -> End {
         var information = siginfo_t()
-        // Waiting without reaping leaves the lock free for `signal`.
+        // Wait without reaping (WNOWAIT), so that the lock stays free for `signal` meanwhile.
         _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &information, WEXITED | WNOWAIT) }
         return reap(options: 0)!
     }

@@ -1,18 +1,18 @@
 import CLinux
 import Glibc
 
-/// One end of a connection between two processes of a machine, on which datagrams bring descriptors along.
+/// One end of a Unix socket pair whose datagrams can pass file descriptors to another process (SCM_RIGHTS).
 package final class DescriptorChannel: Sendable {
-    /// Of one datagram.
+    /// The maximum size of one datagram.
     package static let bytes = 128 << 10
-    /// Descriptors with one datagram.
+    /// The maximum number of descriptors that one datagram can pass.
     package static let descriptors = Int(CLINUX_PASSED)
 
     package enum Arrival: Sendable {
-        /// The descriptors are the receiver's.
+        /// A datagram and the descriptors passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
         case nothing
-        /// The other side is gone.
+        /// The other process has closed its end.
         case end
     }
 
@@ -20,7 +20,7 @@ package final class DescriptorChannel: Sendable {
 
     package init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
 
-    /// Two connected ends, both close-on-exec.
+    /// Returns the two ends of a new channel, both close-on-exec.
     package static func pair() throws(SystemError) -> (near: DescriptorChannel, far: DescriptorChannel) {
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
@@ -30,7 +30,8 @@ package final class DescriptorChannel: Sendable {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Copies of `descriptors` go along. False when the other side is gone, or took nothing for `limit`.
+    /// Sends a datagram with duplicates of `descriptors`. Returns false if the other end is closed or the socket stays
+    /// full for `timeout`.
     package func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], limit: Nanoseconds = .seconds(2)) -> Bool {
         precondition(bytes.count <= Self.bytes && descriptors.count <= Self.descriptors, "a datagram has its limits")
         let deadline = Instant.now() + limit
@@ -43,7 +44,6 @@ package final class DescriptorChannel: Sendable {
         }
     }
 
-    /// What has come until `deadline`.
     package func receive(until deadline: Instant) -> Arrival {
         guard wait(for: POLLIN, until: deadline) else { return .nothing }
         var bytes = [UInt8](repeating: 0, count: Self.bytes)

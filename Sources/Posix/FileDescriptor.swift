@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// An open descriptor with one owner, which closes it.
+/// An open file descriptor that has a single owner and is closed when the value is destroyed.
 package struct FileDescriptor: ~Copyable, Sendable {
     package let raw: Int32
 
@@ -10,14 +10,14 @@ package struct FileDescriptor: ~Copyable, Sendable {
         self.raw = raw
     }
 
-    /// Gives the descriptor up without closing it.
+    /// Transfers ownership of the descriptor to the caller without closing it.
     package consuming func take() -> Int32 {
         let raw = self.raw
         discard self
         return raw
     }
 
-    /// Another descriptor of the same open file, close-on-exec and the caller's; -1 when there can be none.
+    /// Returns a close-on-exec duplicate of `raw` that the caller owns, or -1 on failure.
     package static func copy(of raw: Int32) -> Int32 { fcntl(raw, F_DUPFD_CLOEXEC, 0) }
 
     deinit { _ = Glibc.close(raw) }

@@ -1,11 +1,14 @@
 import CLinux
 import Glibc
 
-/// Reads a whole file of at most `limit` bytes; a longer one is EFBIG.
-/// - Parameter allowsPipes: pipes and devices can block for ever, so this is only for names from the command line.
+/// Reads a whole file. Throws EFBIG if it is longer than `limit` bytes.
+///
+/// - Parameter allowsPipes: Also accept pipes and devices. They can block forever, so use this only for paths from the
+///   command line.
 package func readFile(_ path: String, limit: Int, allowsPipes: Bool = false) throws(SystemError) -> [UInt8] {
     var status = stat()
-    // The first check avoids the side effects of opening a device, and the second one catches a file that was swapped.
+    // Checking before `open` avoids the side effects of opening a device. Checking again afterwards catches a file that
+    // was swapped in between.
     if !allowsPipes, stat(path, &status) == 0 { try requireRegularFile(status, path) }
     let raw = retryingOnInterrupt { open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | (allowsPipes ? 0 : O_NONBLOCK)) }
     guard raw >= 0 else { throw SystemError("open", path) }
@@ -30,11 +33,12 @@ private func requireRegularFile(_ status: stat, _ path: String) throws(SystemErr
     if type != S_IFREG { throw SystemError("read", path, code: type == S_IFDIR ? EISDIR : SystemError.notRegularFile) }
 }
 
-/// Puts a new file in the place of an old one: after a crash, one of the two is there as a whole. Only this user may
-/// read it unless `mode` says otherwise.
+/// Replaces a file atomically: after a crash, either the old or the new file exists in full. By default only the
+/// current user may read it.
 package func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o600) throws(SystemError) {
     let temporary = path + ".new"
-    // What lies there may be another user's, whose file would then hold the bytes, or a link to somewhere else.
+    // An existing temporary file may belong to another user, who could then read the bytes, or it may be a symbolic
+    // link.
     guard unlink(temporary) == 0 || errno == ENOENT else { throw SystemError("remove", temporary) }
     let raw = retryingOnInterrupt { open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode) }
     guard raw >= 0 else { throw SystemError("open", temporary) }
@@ -51,7 +55,7 @@ package func replaceFile(_ path: String, with bytes: [UInt8], mode: mode_t = 0o6
     guard rename(temporary, path) == 0 else { throw SystemError("rename to", path) }
 }
 
-/// Makes a directory and those above it that are missing, for this user alone.
+/// Creates a directory and any missing parents, accessible only to the current user.
 package func makeDirectories(_ path: String) throws(SystemError) {
     if mkdir(path, 0o700) == 0 || errno == EEXIST { return }
     guard errno == ENOENT, let slash = path.lastIndex(of: "/"), slash != path.startIndex else {

@@ -1,16 +1,16 @@
-/// All addresses that begin with the same bits, as `10.0.0.0/8` or `2001:db8::/32`.
+/// An IP network in CIDR notation, such as `10.0.0.0/8` or `2001:db8::/32`.
 package struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
     package let address: IPAddress
-    /// Of 32 bits for IPv4, of 128 for IPv6.
+    /// The number of network bits: at most 32 for IPv4 and 128 for IPv6.
     package let prefixLength: Int
     private let highMask: UInt64
     private let lowMask: UInt64
 
-    /// Nil when the length is out of range, or when `address` has bits behind it.
+    /// Returns nil if the prefix length is out of range or `address` has host bits set.
     package init?(_ address: IPAddress, prefixLength: Int) {
         guard 0...(address.isIPv4 ? 32 : 128) ~= prefixLength else { return nil }
         let bits = address.isIPv4 ? prefixLength + 96 : prefixLength
-        // Shifts by the full width give zero.
+        // In Swift, a shift by the full bit width yields zero.
         highMask = bits >= 64 ? .max : ~(UInt64.max >> UInt64(bits))
         lowMask = bits <= 64 ? 0 : ~(UInt64.max >> UInt64(bits - 64))
         guard address.high & ~highMask == 0, address.low & ~lowMask == 0 else { return nil }
@@ -18,7 +18,7 @@ package struct IPNetwork: Hashable, Sendable, CustomStringConvertible {
         self.prefixLength = prefixLength
     }
 
-    /// Whether `other` is one of its addresses. No IPv6 network has IPv4 ones.
+    /// Returns whether `other` is in this network. An IPv6 network never contains an IPv4 address.
     package func contains(_ other: IPAddress) -> Bool {
         other.high & highMask == address.high && other.low & lowMask == address.low && other.isIPv4 == address.isIPv4
     }

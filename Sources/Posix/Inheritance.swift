@@ -1,16 +1,17 @@
 import CLinux
 import Glibc
 
-/// What a program takes over from whoever starts it, without having asked for it.
+/// Undoes unwanted state that a process inherits from its parent: closed standard descriptors, and blocked or ignored
+/// signals.
 package enum Inheritance {
-    /// These are ignored on purpose: by shells for programs in the background, and by nohup(1).
+    /// The signals that a parent ignores on purpose, as shells do for background jobs and as nohup(1) does.
     private static let meant: Set<Int32> = [SIGHUP, SIGINT, SIGQUIT, SIGTSTP, SIGTTIN, SIGTTOU]
 
-    /// To be called before anything else is opened or started.
+    /// Resets standard descriptors and signal handling. Call this before opening or starting anything.
     ///
-    /// A standard descriptor that is closed leads to /dev/null: else the next file or socket gets its number, and with it
-    /// what is meant for the terminal or the log. No signal stays blocked, and only those stay ignored that are meant to be:
-    /// whoever ignores SIGCHLD never hears how its children end.
+    /// Closed standard descriptors are opened on /dev/null. Otherwise the next file or socket would get that number and
+    /// receive output meant for the terminal or the log. All signals are unblocked, and only the deliberately ignored
+    /// ones stay ignored: a process that ignores SIGCHLD never learns the exit status of its children.
     package static func shed() {
         var opened: Int32
         repeat { opened = open("/dev/null", O_RDWR) } while 0...STDERR_FILENO ~= opened

@@ -1,10 +1,11 @@
 import CLinux
 import Glibc
 
-/// A moment of CLOCK_BOOTTIME, in nanoseconds since boot.
+/// A point in time on CLOCK_BOOTTIME, in nanoseconds since boot.
 ///
-/// Leases are counted on this clock: unlike CLOCK_MONOTONIC it goes on while the machine is suspended, so a
-/// lease can not outlive a suspended virtual machine. Pure cores get instants as data and never ask for one.
+/// Leases are measured on this clock. Unlike CLOCK_MONOTONIC it keeps running while the machine is suspended, so a
+/// lease cannot survive the suspension of a virtual machine. Pure cores receive instants as arguments and never read
+/// the clock.
 package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var nanoseconds: UInt64
 
@@ -21,7 +22,7 @@ package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible 
 
     package static func < (left: Instant, right: Instant) -> Bool { left.nanoseconds < right.nanoseconds }
 
-    /// Saturates at both ends: `distantFuture` plus anything stays `distantFuture`.
+    /// Adds a duration with saturation, so `distantFuture` plus anything is still `distantFuture`.
     package static func + (left: Instant, right: Nanoseconds) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.count)
         return Instant(nanoseconds: overflow ? .max : sum)
@@ -31,7 +32,7 @@ package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible 
         Instant(nanoseconds: left.nanoseconds > right.count ? left.nanoseconds - right.count : 0)
     }
 
-    /// The time from `right` to `left`; zero when `right` is the later one.
+    /// Returns the time from `right` to `left`, or zero if `right` is later.
     package static func - (left: Instant, right: Instant) -> Nanoseconds {
         Nanoseconds(left.nanoseconds > right.nanoseconds ? left.nanoseconds - right.nanoseconds : 0)
     }
@@ -39,8 +40,8 @@ package struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible 
     package var description: String { "\(nanoseconds)ns" }
 }
 
-/// A length of time that is never negative. One machine word: `Duration` of the standard library takes two and
-/// its arithmetic is too slow for the request path.
+/// A non-negative duration in one machine word. The standard library's `Duration` takes two words, and its arithmetic
+/// is too slow for the request path.
 package struct Nanoseconds: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var count: UInt64
 
@@ -58,7 +59,7 @@ package struct Nanoseconds: Hashable, Comparable, Sendable, CustomStringConverti
     package static func + (left: Nanoseconds, right: Nanoseconds) -> Nanoseconds {
         Nanoseconds(left.count + right.count)
     }
-    /// Saturates at zero.
+    /// Subtracts a duration, saturating at zero.
     package static func - (left: Nanoseconds, right: Nanoseconds) -> Nanoseconds {
         Nanoseconds(left.count > right.count ? left.count - right.count : 0)
     }

@@ -1,7 +1,7 @@
 import CLinux
 
-/// Like `assert`, but an optimised build checks it too if `GWNODE_ASSERTIONS` is set, so that the tests run the assertions
-/// in the binary that is shipped. Without the variable it costs a few instructions and a predictable branch.
+/// Works like `assert`, but is also checked in optimized builds if `GWNODE_ASSERTIONS` is set, so that tests run the
+/// assertions in the shipped binary. Without the variable, the cost is a few instructions and a predictable branch.
 @inlinable @inline(__always)
 package func assertInvariant(
     _ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String, file: StaticString = #fileID,
@@ -12,7 +12,8 @@ package func assertInvariant(
     }
 }
 
-/// Kept out of line, so that conditions and messages do not grow the request path.
+/// The slow path of `assertInvariant`. It is never inlined, so that conditions and messages do not bloat the request
+/// path.
 @usableFromInline @inline(never)
 func checkInvariant(_ condition: () -> Bool, _ message: () -> String, file: StaticString, line: UInt) {
     if !condition() { fatalError(message(), file: file, line: line) }

@@ -1,5 +1,5 @@
-/// The buckets that durations are counted in: eight of equal width for each power of two from 4 µs to 69 s, one below
-/// and one above. A quantile read from them is at most an eighth too high.
+/// The bucket layout of latency histograms: eight equal-width buckets per power of two from 4 µs to 69 s, plus an
+/// underflow and an overflow bucket. A quantile computed from them is at most 12.5% too high.
 package enum LatencyBuckets {
     private static let firstExponent = 12
     private static let endExponent = 36
@@ -16,7 +16,7 @@ package enum LatencyBuckets {
         return 1 + (exponent - firstExponent) << bucketsPerOctaveLog2 + part
     }
 
-    /// What every duration in the bucket is less than; nil for the last one.
+    /// Returns the exclusive upper bound of a bucket, or nil for the overflow bucket.
     package static func bound(_ index: Int) -> Nanoseconds? {
         if index == 0 { return Nanoseconds(1 << UInt64(firstExponent)) }
         if index >= count - 1 { return nil }
@@ -26,9 +26,8 @@ package enum LatencyBuckets {
     }
 }
 
-/// How many durations were how long.
 package struct LatencyHistogram: Equatable, Sendable {
-    /// By `LatencyBuckets`.
+    /// The number of samples in each bucket of `LatencyBuckets`.
     package private(set) var counts: [UInt64]
     package private(set) var sum: Nanoseconds
 
@@ -37,7 +36,6 @@ package struct LatencyHistogram: Equatable, Sendable {
         sum = .zero
     }
 
-    /// `counts` has one element for each bucket.
     package init(counts: [UInt64], sum: Nanoseconds) {
         precondition(counts.count == LatencyBuckets.count, "one count a bucket")
         self.counts = counts
@@ -56,7 +54,8 @@ package struct LatencyHistogram: Equatable, Sendable {
         sum = Nanoseconds(sum.count &+ other.sum.count)
     }
 
-    /// What came since `earlier`, an older state of the same counts; all of it when that is none.
+    /// Returns the samples recorded since `earlier`, an older copy of this histogram. Returns all samples if the counts
+    /// were reset in between.
     package func since(_ earlier: LatencyHistogram) -> LatencyHistogram {
         var difference = self
         for index in counts.indices {
@@ -67,7 +66,8 @@ package struct LatencyHistogram: Equatable, Sendable {
         return difference
     }
 
-    /// A duration that at least `share` (0 to 1) of all were less than, by the bounds of the buckets; nil of none.
+    /// Returns the lowest bucket bound that at least `fraction` (0 to 1) of the samples are below, or nil if the
+    /// histogram is empty.
     package func quantile(_ share: Double) -> Nanoseconds? {
         let total = total
         guard total > 0 else { return nil }

@@ -2,10 +2,10 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// The process's event log: one line an event on standard error, in one of the formats of `LogFormat`.
+/// The process's event log. It writes one line per event to standard error, in one of the formats of `LogFormat`.
 ///
-/// A line is queued and written by a thread of its own, so a full pipe or a slow terminal never holds up
-/// consensus. When the queue is full the line is dropped and the drop is counted and said later.
+/// Lines are queued and written by a dedicated thread, so a full pipe or a slow terminal never delays consensus. If the
+/// queue is full, the line is dropped, and the number of dropped lines is logged later.
 package enum Log {
     package enum Level: Int, Comparable, Sendable, CaseIterable {
         case debug, info, warning, error
@@ -18,7 +18,7 @@ package enum Log {
             case .error: "error"
             }
         }
-        /// Of syslog, RFC 5424 section 6.2.1.
+        /// The syslog severity of this level (RFC 5424 section 6.2.1).
         var priority: Int {
             switch self {
             case .debug: 7
@@ -37,19 +37,19 @@ package enum Log {
 
     private static let capacity = 4096
     private static let queue = Mutex(Queue())
-    /// Held while a batch is on its way, so that lines neither interleave nor overtake.
+    /// This lock is held while a batch is written, so that lines are neither interleaved nor reordered.
     private static let output = Mutex(())
     private static let patience = Nanoseconds.seconds(1)
-    /// An `Instant`.
+    /// The `Instant`, in nanoseconds, at which writes stop waiting for a slow reader.
     private static let endOfPatience = Atomic<UInt64>(.max)
     private static let minimum = Atomic<Int>(Level.info.rawValue)
     private static let format = Mutex(LogFormat.text)
     private static let wake = Result { () throws(SystemError) in try Mailbox<Void>(capacity: 1) }
 
-    /// Nil: nothing is written, as for nodes that are only simulated.
+    /// Sets the minimum level to log. Nil disables logging, which simulated nodes use.
     package static func setLevel(_ level: Level?) { minimum.store(level?.rawValue ?? .max, ordering: .relaxed) }
 
-    /// Also for the children of this process that log with it: they take it over with `inheritFormat`.
+    /// Sets the log format of this process and exports it to child processes, which adopt it with `inheritFormat`.
     package static func setFormat(_ format: LogFormat) {
         self.format.withLock { $0 = format }
         setenv(formatVariable, format.rawValue, 1)
@@ -62,7 +62,8 @@ package enum Log {
 
     private static let formatVariable = "GWNODE_LOG_FORMAT"
 
-    /// systemd names the device and inode of its stream, so that output which goes elsewhere is not taken for it.
+    /// Whether standard error is connected to the systemd journal. JOURNAL_STREAM holds the device and inode of the
+    /// journal's stream, so redirected output is not mistaken for it.
     private static let isForJournal: Bool = {
         guard let stream = getenv("JOURNAL_STREAM") else { return false }
         var status = stat()
@@ -87,8 +88,8 @@ package enum Log {
         write(.error, message(), fields())
     }
 
-    /// Writes what is queued before returning; for the moment before the process ends, which waits no longer for a reader than
-    /// `patience`.
+    /// Writes all queued lines synchronously, waiting at most `flushTimeout` for a slow reader. Call this just before
+    /// the process exits.
     package static func flush() {
         endOfPatience.store((Instant.now() + patience).nanoseconds, ordering: .relaxed)
         writeQueued()
@@ -147,7 +148,7 @@ package enum Log {
             var rest = UnsafeRawBufferPointer(bytes)[...]
             while !rest.isEmpty {
                 guard waitForReader() else { return }
-                // What a pipe that has room takes without waiting.
+                // A writable pipe accepts PIPE_BUF bytes without blocking.
                 let part = UnsafeRawBufferPointer(rebasing: rest.prefix(Int(PIPE_BUF)))
                 let written = retryingOnInterrupt { Glibc.write(STDERR_FILENO, part.baseAddress!, part.count) }
                 guard written > 0 else { return }

@@ -1,17 +1,18 @@
-/// How the event log's lines are written. The raw value is the name in files.
+/// The line format of the event log. The raw value is the name used in configuration files.
 package enum LogFormat: String, Hashable, Sendable, CaseIterable {
-    /// For people: `2026-11-22T13:07:05.123Z info  vip: claimed 10.0.0.1 term=3`. The journal, which has times of its own,
-    /// gets `<6>info  vip: claimed 10.0.0.1 term=3`, from which it knows the priority.
+    /// Human-readable text: `2026-11-22T13:07:05.123Z info  vip: claimed 10.0.0.1 term=3`. The journal adds its own
+    /// timestamps, so it gets `<6>info  vip: claimed 10.0.0.1 term=3`, with the syslog priority as a prefix.
     case text
-    /// `time=… level=info subsystem=vip event=address-claimed message="claimed 10.0.0.1 term=3" address=10.0.0.1 term=3`
+    /// Key-value pairs: `time=… level=info subsystem=vip event=address-claimed message="claimed 10.0.0.1 term=3"
+    /// address=10.0.0.1 term=3`.
     case logfmt
-    /// The same as an object.
+    /// One JSON object per line, with the keys of the logfmt format.
     case json
 }
 
-/// What a line says besides its message, for programs. Here alone are the names.
+/// A machine-readable field that accompanies a log message. All field names are defined here.
 package enum LogField: Sendable {
-    /// What happened, by a name that does not change.
+    /// A stable name that identifies the kind of event.
     case event(String)
     case node(UInt64)
     case name(String)
@@ -84,9 +85,9 @@ package enum LogField: Sendable {
     }
 }
 
-/// One event, as it is written.
 package enum LogLine {
-    /// - Parameter isForJournal: standard error is the journal, which has its own times and takes priorities from lines.
+    /// - Parameter isForJournal: Whether the line goes to the systemd journal, which adds its own timestamps and reads
+    ///   the priority from a prefix.
     package static func make(
         at time: WallTime, _ level: Log.Level, _ message: String, _ fields: [LogField], _ format: LogFormat,
         isForJournal: Bool
@@ -113,7 +114,7 @@ package enum LogLine {
         "state", "tls", "vip",
     ]
 
-    /// The part of the gateway that speaks stands in front of a message, but in those of the process as a whole.
+    /// Splits the `subsystem: ` prefix off a message. Messages without a known prefix belong to the subsystem "gwnode".
     private static func split(_ message: String) -> (subsystem: String, rest: String) {
         guard let colon = message.firstRange(of: ": ") else { return ("gwnode", message) }
         let name = String(message[..<colon.lowerBound].replacing(" ", with: "-"))
@@ -121,7 +122,7 @@ package enum LogLine {
         return (name, String(message[colon.upperBound...]))
     }
 
-    /// Whether a text needs no quotes in logfmt.
+    /// Returns whether `text` can be written as a logfmt value without quotes.
     fileprivate static func bare(_ text: String) -> Bool {
         !text.isEmpty
             && text.utf8.allSatisfy {
@@ -129,7 +130,7 @@ package enum LogLine {
             }
     }
 
-    /// As a JSON string, which logfmt's quoted texts are too.
+    /// Quotes and escapes `text` as a JSON string, which is also valid in logfmt.
     fileprivate static func quoted(_ text: String) -> String {
         let escaped = text.unicodeScalars.reduce(into: "") { result, scalar in
             switch scalar {

@@ -1,11 +1,12 @@
 import Glibc
 import Synchronization
 
-/// A bounded queue into one thread. Any thread posts; the owner waits, or polls `descriptor`, and drains.
+/// A bounded multi-producer, single-consumer queue. Any thread may post. The owning thread calls `wait` or polls
+/// `descriptor`, and then drains the messages.
 package final class Mailbox<Message: Sendable>: Sendable {
     private struct Waiting {
         var messages: [Message] = []
-        /// The owner has been, or is just being, told of them.
+        /// Whether the owning thread has been, or is about to be, woken for the queued messages.
         var isSignalled = false
     }
 
@@ -18,10 +19,10 @@ package final class Mailbox<Message: Sendable>: Sendable {
         wake = try WakeEvent()
     }
 
-    /// The descriptor to poll for reading.
+    /// The descriptor that becomes readable when messages are waiting.
     package var descriptor: Int32 { wake.raw }
 
-    /// False when the mailbox is full; the message is then dropped and the sender decides what that means.
+    /// Queues a message and wakes the owning thread. Returns false and drops the message if the mailbox is full.
     @discardableResult
     package func post(_ message: Message) -> Bool {
         guard postQuietly(message) else { return false }
@@ -29,12 +30,13 @@ package final class Mailbox<Message: Sendable>: Sendable {
         return true
     }
 
-    /// For a message that must not be dropped: returns when there was room for it.
+    /// Posts a message that must not be dropped, yielding the CPU until the mailbox has capacity.
     package func insist(on message: Message) {
         while !post(message) { sched_yield() }
     }
 
-    /// Like `post`, but the owner may sleep on until `wakeOwner`, so that it takes many messages at once.
+    /// Queues a message without waking the owning thread, so that it can handle a whole batch after `wakeOwner`.
+    /// Returns false if the mailbox is full.
     @discardableResult
     package func postQuietly(_ message: Message) -> Bool {
         waiting.withLock { waiting in
@@ -44,7 +46,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
         }
     }
 
-    /// To be called after `postQuietly`.
+    /// Wakes the owning thread if messages are waiting. Call this after `postWithoutWaking`.
     package func wakeOwner() {
         let isNeeded = waiting.withLock { waiting in
             defer { waiting.isSignalled = !waiting.messages.isEmpty }
@@ -53,14 +55,14 @@ package final class Mailbox<Message: Sendable>: Sendable {
         if isNeeded { wake.signal() }
     }
 
-    /// Returns when a message waits, at `deadline`, or earlier.
+    /// Blocks until a message is waiting or `deadline` passes. Spurious wakeups are possible.
     package func wait(until deadline: Instant = .distantFuture) {
         var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         let pause = deadline == .distantFuture ? -1 : min((deadline - .now()).milliseconds.rounded(.up), 60_000)
         _ = poll(&waiting, 1, Int32(pause))
     }
 
-    /// Takes everything that waits, in the order in which it was posted.
+    /// Removes and returns all waiting messages in the order in which they were posted.
     package func drain() -> [Message] {
         wake.clear()
         return waiting.withLock { waiting in

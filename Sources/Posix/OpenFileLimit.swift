@@ -1,14 +1,14 @@
 import CLinux
 import Glibc
 
-/// How many descriptors this process may have open (RLIMIT_NOFILE).
+/// Returns how many descriptors this process may have open (the soft RLIMIT_NOFILE).
 package func openFileLimit() -> Int {
     var limit = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return 1024 }
     return Int(clamping: limit.rlim_cur)
 }
 
-/// To what the machine allows.
+/// Raises the soft RLIMIT_NOFILE to the hard limit.
 package func raiseOpenFileLimit() {
     var limit = rlimit()
     guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return }

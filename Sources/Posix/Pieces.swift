@@ -1,5 +1,5 @@
 extension Collection {
-    /// As many pieces of `count` elements as it takes; the last one may be shorter.
+    /// Splits the collection into chunks of `count` elements. The last chunk may be shorter.
     package func pieces(of count: Int) -> [SubSequence] {
         precondition(count > 0)
         var pieces: [SubSequence] = []

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// What a descriptor is ready for, or waits for.
+/// A set of epoll event flags, used both to register interest and to report readiness.
 package struct Readiness: OptionSet, Sendable {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -13,7 +13,7 @@ package struct Readiness: OptionSet, Sendable {
     package static let edgeTriggered = Readiness(rawValue: EPOLLET.rawValue)
 }
 
-/// One epoll instance with its event buffer; one thread waits on it.
+/// An epoll instance with its event buffer. Only one thread may wait on it.
 package struct Poller: ~Copyable {
     private let descriptor: FileDescriptor
     private let events: UnsafeMutableBufferPointer<epoll_event>
@@ -28,7 +28,7 @@ package struct Poller: ~Copyable {
 
     deinit { events.deallocate() }
 
-    /// Watches `target`; `token` comes back with each of its events.
+    /// Registers the descriptor `target`. Each of its events is reported with `token`.
     package borrowing func add(_ target: Int32, _ interest: Readiness, token: UInt64) throws(SystemError) {
         try control(EPOLL_CTL_ADD, target, interest, token)
     }
@@ -42,8 +42,8 @@ package struct Poller: ~Copyable {
         _ = epoll_ctl(descriptor.raw, EPOLL_CTL_DEL, target, &unused)
     }
 
-    /// Waits at most `timeoutMilliseconds` (-1: without end) and returns how many events can be read with
-    /// `event(_:)`. A signal counts as no event.
+    /// Waits at most `timeoutMilliseconds` (-1 waits forever) and returns the number of events available through
+    /// `event(_:)`. Returns 0 if a signal interrupts the wait.
     package borrowing func wait(timeoutMilliseconds: Int32) throws(SystemError) -> Int {
         let count = epoll_wait(descriptor.raw, events.baseAddress!, Int32(events.count), timeoutMilliseconds)
         if count < 0 {

@@ -1,11 +1,11 @@
 import CLinux
 import Glibc
 
-/// A process that need not be a child of this one. No other process is ever meant, however soon a pid is used again.
+/// A pidfd for a process that need not be a child of this one. It never refers to another process, even if the PID is
+/// reused.
 package final class ProcessHandle: Sendable {
     private let descriptor: FileDescriptor
 
-    /// Nil when there is no such process.
     package init?(pid: pid_t) {
         let raw = clinux_pidfd_open(pid)
         guard raw >= 0 else { return nil }
@@ -18,7 +18,7 @@ package final class ProcessHandle: Sendable {
 
     package func signal(_ number: Int32) { _ = clinux_pidfd_signal(descriptor.raw, number) }
 
-    /// Whether a process was killed, or its main thread has ended.
+    /// Returns whether the process has a pending SIGKILL or its main thread has exited.
     package static func isEnding(_ pid: pid_t) -> Bool {
         guard let status = try? readFile("/proc/\(pid)/status", limit: 65536) else { return false }
         let lines = String(decoding: status, as: UTF8.self).split(separator: "\n")
@@ -26,7 +26,6 @@ package final class ProcessHandle: Sendable {
         return signals & 1 << UInt64(SIGKILL - 1) != 0 || lines.contains { $0.hasPrefix("State:\tZ") }
     }
 
-    /// Whether it has ended by `deadline`.
     package func hasEnded(by deadline: Instant) -> Bool {
         var waiting = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
         let left = Int32(clamping: Int((deadline - Instant.now()).milliseconds.rounded(.up)))

@@ -1,8 +1,9 @@
 import CLinux
 
-/// The arguments of the process, without the name of the program.
+/// Returns the command-line arguments without the program name.
 ///
-/// `CommandLine.arguments` looks for them in front of `environ`, and finds none if a preloaded library has called `setenv`.
+/// `CommandLine.arguments` is not used because it looks for them in front of `environ`, and finds none if a preloaded
+/// library has called `setenv`.
 package func programArguments() -> [String] {
     var arguments: [String] = []
     while let argument = clinux_arguments()[arguments.count] { arguments.append(String(cString: argument)) }

@@ -1,19 +1,20 @@
 import Glibc
 
-/// The code of this process and of the libraries that it is linked with, and what the loader reads of them.
+/// The memory mappings that hold the code, symbols and relocations of this executable and its shared libraries.
 package enum ProgramCode {
-    /// Takes it out of this process's memory. What runs again comes back page by page, out of the page cache, within
-    /// microseconds; what only the start needed does not, and with it a third of a small node's resident memory.
+    /// Drops the mapped code from this process's resident memory. Code that runs again is faulted back in from the page
+    /// cache within microseconds. Code that only startup needed stays out, which saves a third of a small node's
+    /// resident memory.
     package static func release() throws(SystemError) {
         for range in ranges(in: try readFile("/proc/self/maps", limit: 4 << 20)) {
-            // Refused where memory is locked, which then is meant to stay.
+            // The call fails for locked memory, which is meant to stay resident anyway.
             _ = madvise(UnsafeMutableRawPointer(bitPattern: range.lowerBound), range.count, MADV_DONTNEED)
         }
     }
 
-    /// Of proc_pid_maps(5), the ranges that are mapped from a file and were never written to, so that each page is still as it
-    /// is in the file: code, and the beginning of a file, where its symbols and relocations are. What can only be read
-    /// elsewhere may have been relocated before; in a small library, that maps the first page of the file once more.
+    /// Parses proc_pid_maps(5) and returns the file-backed ranges that were never written to: code, and the start of
+    /// each file, which holds its symbols and relocations. Other read-only ranges may have been relocated before they
+    /// became read-only. In a small library, such a range maps the file's first page a second time.
     package static func ranges(in maps: [UInt8]) -> [Range<UInt>] {
         var files: Set<Substring> = []
         return maps.split(separator: UInt8(ascii: "\n")).compactMap { line in

@@ -1,20 +1,20 @@
 import CLinux
 import Glibc
 
-/// Where the file of the program that runs lay when it began; another one may have taken its place.
+/// Returns the path from which the running executable was started. The file there may have been replaced since.
 package func installedPath() -> String? {
     guard let path = linkedPath() else { return nil }
     return path.hasSuffix(replacedMark) ? String(path.dropLast(replacedMark.count)) : path
 }
 
-/// The path of the program that runs.
+/// Returns a path that leads to the running executable, even if its file has been replaced.
 package func executablePath() -> String? {
     guard let path = linkedPath() else { return nil }
-    // The file was replaced or removed; the kernel still has the program.
+    // If the file was replaced or removed, the running executable is still reachable through /proc.
     return path.hasSuffix(replacedMark) ? "/proc/self/exe" : path
 }
 
-/// What the kernel writes behind the path of a file that was removed.
+/// The suffix that the kernel appends to the target of /proc/self/exe once the file is unlinked.
 private let replacedMark = " (deleted)"
 
 private func linkedPath() -> String? {

@@ -1,4 +1,5 @@
-/// SplitMix64 (Steele, Lea, Flood 2014): one word of state, a few instructions a draw, replayable from its seed.
+/// The SplitMix64 generator (Steele, Lea and Flood, 2014). It has one word of state, takes a few instructions per
+/// number and is reproducible from its seed.
 @usableFromInline
 package struct RandomSource: RandomNumberGenerator, Hashable, Sendable {
     @usableFromInline var state: UInt64
@@ -12,15 +13,15 @@ package struct RandomSource: RandomNumberGenerator, Hashable, Sendable {
         return mix(state)
     }
 
-    /// A number from 0 up to but without `bound`, by multiplication (Lemire): a bias below 2⁻³² for bounds that
-    /// fit in 32 bits.
+    /// Returns a number in `0..<bound` using Lemire's multiply-shift method. The bias is below 2⁻³² for 32-bit bounds.
     @inlinable @inline(__always)
     package mutating func below(_ bound: UInt32) -> UInt32 {
         UInt32(truncatingIfNeeded: ((next() >> 32) &* UInt64(bound)) >> 32)
     }
 }
 
-/// SplitMix64's finaliser: spreads every input bit over all output bits, the same on every node and build.
+/// Applies the SplitMix64 finalizer, which spreads every input bit over all output bits. The result is identical on
+/// every node and in every build.
 @inlinable @inline(__always)
 package func mix(_ value: UInt64) -> UInt64 {
     var z = value

@@ -1,8 +1,8 @@
 #if THREAD_SANITIZER
     import Glibc
 
-    /// Takes the place of the standard library's `Mutex` in builds for the thread sanitizer, which sees nothing of that
-    /// one's futex and would report all that it guards.
+    /// Replaces the standard library's `Mutex` in ThreadSanitizer builds. The sanitizer does not see that type's futex
+    /// and would report every access that it protects as a race.
     package struct SanitizedMutex<Value: ~Copyable>: ~Copyable, @unchecked Sendable {
         private let lock: UnsafeMutablePointer<pthread_mutex_t>
         private let value: UnsafeMutablePointer<Value>

@@ -1,7 +1,7 @@
 import Synchronization
 
-/// A histogram that one thread writes and any thread reads, without locks. Readers may see a duration in the sum that
-/// is not yet in its bucket.
+/// A lock-free latency histogram with one writing thread and any number of readers. A reader may see a sample in the
+/// sum before it appears in its bucket.
 package final class SharedHistogram: @unchecked Sendable {
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -15,18 +15,19 @@ package final class SharedHistogram: @unchecked Sendable {
         cells.deallocate()
     }
 
-    /// To be called by one thread at a time.
+    /// Records a sample. Only one thread may call this at a time.
     package func record(_ duration: Nanoseconds) { HistogramCells(cells).record(duration) }
 
     package var snapshot: LatencyHistogram { HistogramCells(cells).snapshot }
 }
 
-/// The memory of a histogram with one writer, wherever it lies: the sum in nanoseconds, then the buckets.
+/// A view of the counters of a single-writer histogram in memory that the caller owns. The sum in nanoseconds comes
+/// first, followed by the buckets.
 package struct HistogramCells {
     package static let count = 1 + LatencyBuckets.count
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// `cells` are `count` initialised ones.
+    /// - Parameter counters: A pointer to `count` initialized counters.
     package init(_ cells: UnsafeMutablePointer<Atomic<UInt64>>) { self.cells = cells }
 
     package func record(_ duration: Nanoseconds) {
@@ -40,7 +41,7 @@ package struct HistogramCells {
         return LatencyHistogram(counts: counts, sum: sum)
     }
 
-    /// With one writer, a plain store in place of a locked instruction.
+    /// Adds with a plain load and store. There is only one writer, so a locked instruction is unnecessary.
     @inline(__always)
     private static func increase(_ cell: UnsafeMutablePointer<Atomic<UInt64>>, by amount: UInt64) {
         cell.pointee.store(cell.pointee.load(ordering: .relaxed) &+ amount, ordering: .relaxed)

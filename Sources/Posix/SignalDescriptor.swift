@@ -1,12 +1,12 @@
 import CLinux
 import Glibc
 
-/// A signalfd: signals as events of a poller, so that they are handled in order and by one thread.
+/// A signalfd. It turns signals into poller events, so that one thread handles them in order.
 package struct SignalDescriptor: ~Copyable, Sendable {
     private let descriptor: FileDescriptor
 
-    /// Blocks `signals` in the calling thread and in all that it starts afterwards; call it before any other
-    /// thread runs.
+    /// Blocks `signals` in the calling thread and in all threads that it starts afterwards. Call this before starting
+    /// any other thread.
     package init(_ signals: [Int32]) throws(SystemError) {
         var set = sigset_t()
         sigemptyset(&set)
@@ -20,13 +20,13 @@ package struct SignalDescriptor: ~Copyable, Sendable {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Waits for a signal and takes it; false when none comes in that time.
+    /// Waits for a signal and consumes it. Returns false if none arrives in time.
     package borrowing func arrives(withinMilliseconds limit: Int32) -> Bool {
         var waiting = pollfd(fd: descriptor.raw, events: Int16(POLLIN), revents: 0)
         return poll(&waiting, 1, limit) > 0 && next() != nil
     }
 
-    /// The next signal that has arrived, nil when there is none.
+    /// Consumes and returns the next pending signal, or returns nil if there is none.
     package borrowing func next() -> Int32? {
         var information = signalfd_siginfo()
         let size = MemoryLayout<signalfd_siginfo>.size
@@ -35,5 +35,5 @@ package struct SignalDescriptor: ~Copyable, Sendable {
     }
 }
 
-/// Makes writing to a closed connection an error instead of the end of the process.
+/// Ignores SIGPIPE, so that a write to a closed connection fails with EPIPE instead of killing the process.
 package func ignoreBrokenPipes() { signal(SIGPIPE, SIG_IGN) }

@@ -1,14 +1,14 @@
 import CLinux
 import Glibc
 
-/// Sockets of TCP and UDP, always non-blocking and close-on-exec.
+/// Helpers for TCP and UDP sockets, which are always created non-blocking and close-on-exec.
 package enum Socket {
     package struct ListenOptions: OptionSet, Sendable {
         package let rawValue: Int
         package init(rawValue: Int) { self.rawValue = rawValue }
-        /// Several sockets share the port; the kernel spreads the connections over them.
+        /// Lets several sockets share the port, with the kernel distributing connections among them (SO_REUSEPORT).
         package static let sharedPort = ListenOptions(rawValue: 1)
-        /// The address need not be on this machine yet (IP_FREEBIND).
+        /// Allows binding to an address that is not yet assigned to this machine (IP_FREEBIND).
         package static let addressMayComeLater = ListenOptions(rawValue: 2)
     }
 
@@ -29,7 +29,7 @@ package enum Socket {
         return socket
     }
 
-    /// Begins to connect. The socket becomes writable when the outcome is known; ask `pendingError` for it.
+    /// Starts a non-blocking connect. Once the socket is writable, `pendingError` returns the result.
     package static func startConnecting(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family)
         setNoDelay(socket.raw)
@@ -38,7 +38,7 @@ package enum Socket {
         return socket
     }
 
-    /// A UDP socket that takes only what comes from `address`, at a port that the kernel draws.
+    /// Returns a UDP socket on an ephemeral port that only receives datagrams from `address`.
     package static func connectDatagram(to address: SocketAddress) throws(SystemError) -> FileDescriptor {
         let socket = try open(family: address.family, type: SOCK_DGRAM)
         guard address.withSockaddr({ connect(socket.raw, $0, $1) }) == 0 else {
@@ -66,7 +66,7 @@ package enum Socket {
         return result == 0 ? SocketAddress(storage) : nil
     }
 
-    /// Takes one waiting connection, nil when there is none; `peer` then says who it is from.
+    /// Accepts one pending connection and stores its remote address in `peer`. Returns nil if none is pending.
     package static func accept(
         from listener: Int32, peer: inout SocketAddress
     ) throws(SystemError) -> FileDescriptor? {
@@ -93,14 +93,14 @@ package enum Socket {
         return getsockopt(descriptor, SOL_SOCKET, SO_ACCEPTCONN, &value, &length) == 0 && value != 0
     }
 
-    /// The outcome of a connect, or another error that waits on the socket; 0 for none.
+    /// Returns the socket's pending error (SO_ERROR), such as the result of a connect, or 0 if there is none.
     package static func pendingError(_ descriptor: Int32) -> Int32 {
         var code: Int32 = 0
         var length = socklen_t(MemoryLayout<Int32>.size)
         return getsockopt(descriptor, SOL_SOCKET, SO_ERROR, &code, &length) == 0 ? code : errno
     }
 
-    /// Whether the peer's kernel has everything that was sent.
+    /// Returns whether the peer has acknowledged every byte that was written to the socket.
     package static func isAllAcknowledged(_ descriptor: Int32) -> Bool { unacknowledgedBytes(descriptor) == 0 }
 
     package static func unacknowledgedBytes(_ descriptor: Int32) -> Int {
@@ -112,13 +112,13 @@ package enum Socket {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
     }
 
-    /// Bounds what the kernel keeps of a connection beyond what its peer lets it send (TCP_NOTSENT_LOWAT). Otherwise that is up
-    /// to 4 MB, and a few hundred slow readers use up what all connections of a machine share (tcp_mem).
+    /// Limits the unsent data that the kernel buffers for the connection (TCP_NOTSENT_LOWAT). Without a limit it
+    /// buffers up to 4 MB, and a few hundred slow readers exhaust the machine's shared TCP memory (tcp_mem).
     package static func limitUnsent(_ descriptor: Int32) {
         try? set(descriptor, Int32(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 128 << 10)
     }
 
-    /// Lets the close send RST, which frees everything at once and leaves no TIME_WAIT.
+    /// Makes `close` send RST, which frees all resources at once and avoids TIME_WAIT.
     package static func resetWhenClosed(_ descriptor: Int32) {
         var option = linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<linger>.size))
@@ -128,7 +128,8 @@ package enum Socket {
         case sending, receiving
     }
 
-    /// Makes a buffer of the kernel larger: beyond the system's limits where this process may do that, else up to them.
+    /// Enlarges a kernel socket buffer. The size may exceed the system limit if the process is privileged, and is
+    /// capped at the limit otherwise.
     package static func enlarge(
         _ descriptor: Int32, _ buffer: Buffer, toHold bytes: Int
     ) throws(SystemError) {
@@ -142,13 +143,14 @@ package enum Socket {
         }
     }
 
-    /// Sends RST and ends the connection at once, whoever else has a descriptor of it (connect(2), AF_UNSPEC).
+    /// Sends RST and terminates the connection immediately, even if other descriptors refer to it (connect(2) with
+    /// AF_UNSPEC).
     package static func abort(_ descriptor: Int32) {
         var nowhere = sockaddr(sa_family: sa_family_t(AF_UNSPEC), sa_data: (0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0))
         _ = connect(descriptor, &nowhere, socklen_t(MemoryLayout<sockaddr>.size))
     }
 
-    /// The socket may use addresses that are not this machine's (ip(7), IP_TRANSPARENT; needs CAP_NET_ADMIN).
+    /// Lets the socket use non-local addresses (IP_TRANSPARENT in ip(7)). Requires CAP_NET_ADMIN.
     package static func setTransparent(_ descriptor: Int32, isIPv4: Bool) throws(SystemError) {
         if isIPv4 {
             try set(descriptor, Int32(IPPROTO_IP), IP_TRANSPARENT, 1)
@@ -164,7 +166,7 @@ package enum Socket {
         }
     }
 
-    /// The kernel shows each packet to the program before the socket gets it (linux/filter.h, classic BPF).
+    /// Attaches a classic BPF program (linux/filter.h) that filters each packet before the socket receives it.
     package static func attachFilter(_ descriptor: Int32, _ program: [sock_filter]) throws(SystemError) {
         var program = program
         let count = UInt16(program.count)
@@ -176,7 +178,6 @@ package enum Socket {
         guard result == 0 else { throw SystemError("filter what a socket gets") }
     }
 
-    /// By a filter that lets nothing through.
     static func ignoreArrivals(_ descriptor: Int32) throws(SystemError) {
         try attachFilter(descriptor, [sock_filter(code: UInt16(BPF_RET | BPF_K), jt: 0, jf: 0, k: 0)])
     }

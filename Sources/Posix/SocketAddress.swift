@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// An IPv4 or IPv6 address without a port, held as 16 bytes (IPv4 as IPv4-mapped).
+/// An IPv4 or IPv6 address without a port, stored in 16 bytes. IPv4 addresses are stored in IPv4-mapped form.
 package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     package var high: UInt64
     package var low: UInt64
@@ -13,7 +13,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 
     package init(v4 value: UInt32) { self.init(high: 0, low: 0x0000_ffff_0000_0000 | UInt64(value)) }
 
-    /// Parses a numeric address; names are not resolved.
+    /// Parses a numeric address. Host names are not resolved.
     package init?(_ text: String) {
         var four = in_addr()
         if inet_pton(AF_INET, text, &four) == 1 {
@@ -32,7 +32,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     package var v4: UInt32 { UInt32(truncatingIfNeeded: low) }
     package var isLoopback: Bool { isIPv4 ? v4 >> 24 == 127 : high == 0 && low == 1 }
     package var isUnspecified: Bool { isIPv4 ? v4 == 0 : high == 0 && low == 0 }
-    /// Multicast, or the IPv4 broadcast address.
+    /// Whether this is a multicast address or the IPv4 broadcast address.
     package var isMulticast: Bool { isIPv4 ? v4 >> 28 == 0xe || v4 == .max : high >> 56 == 0xff }
 
     package var description: String {
@@ -52,7 +52,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// A numeric address and a port, as `127.0.0.1:8080` or `[::1]:8080`.
+/// An IP address and a port, such as `127.0.0.1:8080` or `[::1]:8080`.
 package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     package var ip: IPAddress
     package var port: UInt16
@@ -62,7 +62,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Parses `IPv4:port` or `[IPv6]:port`; anything else, a name included, is nil.
+    /// Parses `IPv4:port` or `[IPv6]:port`. Returns nil for anything else, including host names.
     package init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":") else { return nil }
         let digits = text[text.index(after: colon)...]
@@ -80,7 +80,6 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var family: Int32 { ip.isIPv4 ? AF_INET : AF_INET6 }
 
-    /// Lends the kernel's form of this address to `body`.
     package func withSockaddr<Result>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Result) -> Result {
         var storage = sockaddr_storage()
         let length = withUnsafeMutableBytes(of: &storage) { bytes -> Int in
@@ -105,7 +104,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Reads the kernel's form; nil for a family other than IPv4 and IPv6.
+    /// Converts a `sockaddr_storage`. Returns nil for families other than IPv4 and IPv6.
     package init?(_ storage: borrowing sockaddr_storage) {
         var copy = copy storage
         let parsed: SocketAddress? = withUnsafeBytes(of: &copy) { bytes in

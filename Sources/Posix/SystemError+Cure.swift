@@ -1,7 +1,7 @@
 import Glibc
 
 extension SystemError {
-    /// What the operator can do about it, in a few words; for the end of a message.
+    /// A short suggestion of how the operator can fix this error, to be appended to the error message.
     package var cure: String {
         switch code {
         case EADDRINUSE: "stop the program that uses it (see `ss -lxtnp`), or choose another address, port or path"

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A system call that failed: which, on what, and the kernel's reason.
+/// A failed system call: the operation, the object that it acted on, and the errno value.
 package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible {
     package let operation: String
     package let subject: String
@@ -12,7 +12,8 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
         self.code = code
     }
 
-    /// The kernel has no code for this, so it borrows one that only drivers of removable media use.
+    /// The error code for a path that is not a regular file. There is no errno value for this, so it reuses one that
+    /// only drivers for removable media return.
     package static let notRegularFile = EMEDIUMTYPE
 
     package static func message(for code: Int32) -> String {
@@ -25,7 +26,6 @@ package struct SystemError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 }
 
-/// Runs a system call again while a signal interrupts it.
 @inlinable @inline(__always)
 package func retryingOnInterrupt<Result: FixedWidthInteger & SignedInteger>(_ call: () -> Result) -> Result {
     while true {

@@ -1,7 +1,6 @@
 import CLinux
 import Glibc
 
-/// A named operating-system thread.
 package final class Thread: @unchecked Sendable {
     private final class Start {
         let name: String
@@ -14,7 +13,7 @@ package final class Thread: @unchecked Sendable {
 
     private let handle: pthread_t
 
-    /// Starts `body`; `name` is what `top -H` shows (15 bytes at most).
+    /// Starts a thread that runs `body`. `name` appears in `top -H` and may be at most 15 bytes long.
     package init(name: String, stackBytes: Int = 1 << 20, _ body: @escaping @Sendable () -> Void) throws(SystemError) {
         var attributes = pthread_attr_t()
         pthread_attr_init(&attributes)
@@ -30,10 +29,9 @@ package final class Thread: @unchecked Sendable {
         handle = created
     }
 
-    /// Lets the thread end by itself, in place of `join`.
     package func detach() { pthread_detach(handle) }
 
-    /// Waits for the body to return. Call at most once.
+    /// Waits for the thread to exit. Call this at most once.
     package func join() { pthread_join(handle, nil) }
 
     private static let main: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
@@ -44,5 +42,5 @@ package final class Thread: @unchecked Sendable {
     }
 }
 
-/// The processors that this process may use.
+/// Returns the number of online processors.
 package func processorCount() -> Int { max(1, Int(sysconf(Int32(_SC_NPROCESSORS_ONLN)))) }

@@ -1,16 +1,16 @@
 import CLinux
 import Glibc
 
-/// Stream sockets with a path, always non-blocking and close-on-exec.
+/// Helpers for Unix stream sockets that have a file system path. They are always created non-blocking and
+/// close-on-exec.
 package enum UnixSocket {
-    /// Of a path; the kernel keeps a zero behind it.
+    /// The size of `sun_path` minus the terminating NUL byte.
     package static let longestPath = 107
 
-    /// Who may connect: whoever may write to the socket's file.
+    /// The mode and ownership of a socket file. Connecting requires write permission on the file.
     package struct Rights: Sendable {
-        /// The permission bits.
         package var mode: UInt32
-        /// Nil: as it is made.
+        /// The user ID that should own the socket file, or nil to leave the owner unchanged.
         package var owner: UInt32?
         package var group: UInt32?
 
@@ -21,8 +21,8 @@ package enum UnixSocket {
         }
     }
 
-    /// Makes the socket's file, with its rights before anybody can connect. What a process that has ended left there is
-    /// replaced; a socket that somebody listens on, and anything that is no socket, is not.
+    /// Creates the socket file and applies `permissions` before any client can connect. A stale socket left by a dead
+    /// process is replaced. A socket that is still listening, or a file of another type, causes an error.
     package static func listen(
         on path: String, rights: Rights, backlog: Int32 = 4096
     ) throws(SystemError) -> FileDescriptor {
@@ -47,7 +47,7 @@ package enum UnixSocket {
         return socket
     }
 
-    /// Begins to connect, as `Socket.startConnecting` does.
+    /// Starts a non-blocking connect, like `Socket.startConnecting`.
     package static func startConnecting(to path: String) throws(SystemError) -> FileDescriptor {
         let socket = try open()
         let result = withAddress(path) { connect(socket.raw, $0, $1) }
@@ -55,7 +55,6 @@ package enum UnixSocket {
         return socket
     }
 
-    /// Takes one waiting connection, nil when there is none.
     package static func accept(from listener: Int32) throws(SystemError) -> FileDescriptor? {
         let raw = retryingOnInterrupt { clinux_accept(listener, nil, nil) }
         if raw >= 0 { return FileDescriptor(owning: raw) }
@@ -63,7 +62,7 @@ package enum UnixSocket {
         throw SystemError("accept")
     }
 
-    /// The user at the other end, as the kernel knows it.
+    /// Returns the user ID of the connected process (SO_PEERCRED).
     package static func peerUser(of descriptor: Int32) -> UInt32? {
         var credentials = (pid: Int32(0), user: UInt32(0), group: UInt32(0))
         var length = socklen_t(MemoryLayout.size(ofValue: credentials))

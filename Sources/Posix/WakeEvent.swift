@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// An eventfd: any thread wakes the one thread that polls it.
+/// An eventfd through which any thread can wake the thread that polls it.
 package struct WakeEvent: ~Copyable, Sendable {
     private let descriptor: FileDescriptor
 
@@ -24,7 +24,7 @@ package struct WakeEvent: ~Copyable, Sendable {
     }
 }
 
-/// A timerfd on CLOCK_BOOTTIME, precise below the millisecond that epoll_wait offers.
+/// A timerfd on CLOCK_BOOTTIME, for deadlines that need more precision than the milliseconds of epoll_wait.
 package struct TimerDescriptor: ~Copyable {
     private let descriptor: FileDescriptor
 
@@ -36,7 +36,7 @@ package struct TimerDescriptor: ~Copyable {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Fires once at `instant`, at once when that has passed; `distantFuture` disarms.
+    /// Arms the timer to fire once at `instant`, or immediately if that is in the past. `distantFuture` disarms it.
     package borrowing func arm(at instant: Instant) {
         var setting = itimerspec()
         if instant != .distantFuture {

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
 
-/// The calendar's time, for people and for stamps; never for deciding anything.
+/// Wall-clock time, for display and timestamps only. Decisions must not depend on it.
 package struct WallTime: Comparable, Sendable, CustomStringConvertible {
     package var millisecondsSince1970: Int64
 
@@ -19,14 +19,14 @@ package struct WallTime: Comparable, Sendable, CustomStringConvertible {
         left.millisecondsSince1970 < right.millisecondsSince1970
     }
 
-    /// RFC 3339 in UTC with milliseconds: `2026-11-22T13:07:05.123Z`.
+    /// The time in RFC 3339 format, in UTC with milliseconds: `2026-11-22T13:07:05.123Z`.
     package var description: String {
         let parts = parts
         let clock = [parts.tm_hour, parts.tm_min, parts.tm_sec].map { String($0, digits: 2) }.joined(separator: ":")
         return "\(day)T\(clock).\(String(millisecondsSince1970 % 1000, digits: 3))Z"
     }
 
-    /// In UTC: `2026-11-22`.
+    /// The date in UTC: `2026-11-22`.
     package var day: String {
         let parts = parts
         let (year, month) = (String(parts.tm_year + 1900, digits: 4), String(parts.tm_mon + 1, digits: 2))

@@ -1,20 +1,20 @@
 import COpenSSL
 
-/// What is spoken within a secured connection, as its handshake agrees on it (ALPN, RFC 7301).
+/// The application protocol that a TLS handshake negotiates through ALPN (RFC 7301).
 package enum ApplicationProtocol: Equatable, Sendable {
     case http1, http2
 
-    /// What the end that dials leaves to the server to choose from.
+    /// The ALPN protocols that a client offers in its ClientHello.
     package enum Offer: Equatable, Sendable {
-        /// The server is not asked.
+        /// The client sends no ALPN extension.
         case none
         case http2
-        /// HTTP/2 before HTTP/1.1.
+        /// Offers HTTP/2 and HTTP/1.1, in that order of preference.
         case both
-        /// As an ACME server asks (RFC 8737).
+        /// Offers only `acme-tls/1`, as an ACME server does to validate a tls-alpn-01 challenge (RFC 8737).
         case challenge
 
-        /// Each name with its length in front.
+        /// The protocol names in ALPN wire format, each prefixed with its length.
         fileprivate var list: StaticString {
             switch self {
             case .none: ""
@@ -25,7 +25,6 @@ package enum ApplicationProtocol: Equatable, Sendable {
         }
     }
 
-    /// Nil for a name that is neither.
     fileprivate init?(_ name: UnsafeBufferPointer<UInt8>) {
         if name.elementsEqual("h2".utf8) {
             self = .http2
@@ -36,7 +35,7 @@ package enum ApplicationProtocol: Equatable, Sendable {
         }
     }
 
-    /// What both ends have agreed on; nil when they did not speak of it.
+    /// Returns the protocol that ALPN selected on the connection, or nil if none was negotiated.
     static func chosen(by ssl: OpaquePointer) -> ApplicationProtocol? {
         var name: UnsafePointer<UInt8>?
         var count: UInt32 = 0
@@ -46,7 +45,7 @@ package enum ApplicationProtocol: Equatable, Sendable {
 }
 
 extension ApplicationProtocol.Offer {
-    /// False when memory is short.
+    /// Sets the ALPN offer on a client connection. Returns false if OpenSSL runs out of memory.
     func make(on ssl: OpaquePointer) -> Bool {
         self == .none || SSL_set_alpn_protos(ssl, list.utf8Start, UInt32(list.utf8CodeUnitCount)) == 0
     }

@@ -1,20 +1,18 @@
 import COpenSSL
 import Posix
 
-/// An X.509 certificate.
 package final class Certificate {
     let raw: OpaquePointer
 
-    /// Takes the pointer over.
     init(owning raw: OpaquePointer) { self.raw = raw }
 
     deinit { X509_free(raw) }
 
-    /// The URIs among the alternative names of its subject.
+    /// The URI entries of the certificate's subjectAltName extension.
     package var uris: [String] { texts { gw_for_each_uri(raw, $0, $1) } }
 
-    /// The names of servers that it is for: DNS names among the alternative names of its subject, or its common name
-    /// where there are none.
+    /// The host names that the certificate covers: the DNS entries of its subjectAltName extension, or its common name
+    /// if there are none.
     package var serverNames: [String] { texts { gw_for_each_name(raw, $0, $1) } }
 
     private typealias Visitor =
@@ -33,10 +31,10 @@ package final class Certificate {
         return texts
     }
 
-    /// Seconds since 1970 from which on it is no longer valid.
+    /// The time at which the certificate expires, in seconds since the Unix epoch.
     package var expirySeconds: Int { Self.seconds(X509_get0_notAfter(raw)) }
 
-    /// The same from which on it is valid.
+    /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
     var startSeconds: Int { Self.seconds(X509_get0_notBefore(raw)) }
 
     private static func seconds(_ moment: UnsafePointer<ASN1_TIME>?) -> Int {
@@ -45,17 +43,17 @@ package final class Certificate {
         return timegm(&time)
     }
 
-    /// In PEM.
     package var text: [UInt8] { MemoryBuffer.bytes { PEM_write_bio_X509($0, raw) } }
 
-    /// All that there are in a file, in order; at least one. Those behind one that can not be read are left out.
+    /// Parses the certificates of a PEM file in order, up to the first one that is malformed. Throws if there is no
+    /// valid certificate at the start.
     package static func readAll(_ text: [UInt8]) throws(TLSFailure) -> [Certificate] {
         let (all, flaw) = scan(text)
         if !all.isEmpty { return all }
         throw FileMistake.failure(in: text, wanted: .certificate) ?? flaw ?? TLSFailure("not a PEM certificate")
     }
 
-    /// Why `readAll` leaves some out; nil when it does not.
+    /// Returns the error at which `readAll` stops early, or nil if every certificate in the PEM text can be parsed.
     package static func flaw(in text: [UInt8]) -> TLSFailure? { scan(text).flaw }
 
     private static func scan(_ text: [UInt8]) -> (certificates: [Certificate], flaw: TLSFailure?) {
@@ -70,7 +68,6 @@ package final class Certificate {
     }
 }
 
-/// A private key.
 package final class PrivateKey {
     let raw: OpaquePointer
 
@@ -78,17 +75,17 @@ package final class PrivateKey {
 
     deinit { EVP_PKEY_free(raw) }
 
-    /// A new one, on the curve P-256.
+    /// Generates a new key on the curve P-256.
     package static func make() throws(TLSFailure) -> PrivateKey {
         guard let raw = gw_new_key() else { throw .noted("cannot create a key") }
         return PrivateKey(owning: raw)
     }
 
-    /// In PEM, without a pass phrase.
+    /// The private key in PEM, without a passphrase.
     package var text: [UInt8] { MemoryBuffer.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
 
     package static func read(_ text: [UInt8]) throws(TLSFailure) -> PrivateKey {
-        // Without this OpenSSL would ask for a pass phrase at the terminal.
+        // The callback refuses to supply a passphrase. Without it, OpenSSL would prompt for one on the terminal.
         let raw = MemoryBuffer.reading(text) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
         guard let raw else {
             let noted = TLSFailure.noted("not a PEM private key")
@@ -98,7 +95,6 @@ package final class PrivateKey {
     }
 }
 
-/// OpenSSL's files in memory.
 private enum MemoryBuffer {
     static func bytes(_ write: (OpaquePointer) -> Int32) -> [UInt8] {
         let bio = BIO_new(BIO_s_mem())!

@@ -1,15 +1,14 @@
 import COpenSSL
 
-/// A small authority for the nodes of one cluster.
+/// A minimal CA that issues certificates for the nodes and operators of one cluster.
 package struct CertificateAuthority {
     package let certificate: Certificate
     private let key: PrivateKey
 
-    /// A clock may be behind that of the machine which signs.
+    /// Certificates are backdated by this amount, because a verifier's clock may lag behind the signer's.
     private static let leewaySeconds = 3600
     private static let daySeconds = 86_400
 
-    /// One that is there already.
     package init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSFailure) {
         guard X509_check_private_key(certificate.raw, key.raw) == 1 else {
             throw .noted("the CA's key does not match its certificate")
@@ -21,7 +20,7 @@ package struct CertificateAuthority {
         self.key = key
     }
 
-    /// A new one. `name` has letters, digits, spaces and `-_.` alone.
+    /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`.
     package static func make(
         name: String, days: Int
     ) throws(TLSFailure) -> (authority: CertificateAuthority, key: PrivateKey) {
@@ -38,8 +37,8 @@ package struct CertificateAuthority {
         return (try CertificateAuthority(draft.certificate, key), key)
     }
 
-    /// A certificate for a node, and its new key. `hosts` are names or addresses under which others reach it. It is valid
-    /// for `days`, from `start` days from now on.
+    /// Issues a certificate and a new key for a node. `hosts` are the DNS names or IP addresses at which the node is
+    /// reached. The certificate becomes valid in `start` days and lasts for `days`.
     package func issue(
         for node: NodeName, hosts: [String], days: Int, startingInDays start: Int = 0
     ) throws(TLSFailure) -> (certificate: Certificate, key: PrivateKey) {
@@ -48,7 +47,7 @@ package struct CertificateAuthority {
             usage: "serverAuth,clientAuth", days: days, start: start)
     }
 
-    /// A certificate with which somebody asks the nodes' admin API, and its new key.
+    /// Issues a client certificate and a new key with which an operator authenticates to the admin API.
     package func issue(
         forOperator name: String, of cluster: String, days: Int
     ) throws(TLSFailure) -> (certificate: Certificate, key: PrivateKey) {
@@ -80,7 +79,7 @@ package struct CertificateAuthority {
         host.contains(":") || host.utf8.allSatisfy { 0x30...0x39 ~= $0 || $0 == 0x2e }
     }
 
-    /// A certificate that is not signed yet.
+    /// Builds an X.509 certificate: create it, add extensions, then sign it.
     struct Draft {
         let certificate: Certificate
 
@@ -100,7 +99,7 @@ package struct CertificateAuthority {
             else { throw .noted("cannot create a certificate") }
         }
 
-        /// Values are in OpenSSL's notation (x509v3_config).
+        /// Adds X.509v3 extensions, whose values use OpenSSL's x509v3_config syntax.
         func extend(issuer: Certificate, _ extensions: [(identifier: Int32, value: String)]) throws(TLSFailure) {
             var context = X509V3_CTX()
             X509V3_set_ctx(&context, issuer.raw, certificate.raw, nil, nil, 0)

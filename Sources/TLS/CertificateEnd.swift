@@ -1,12 +1,13 @@
 import Posix
 
-/// When a certificate ends that is in force here, or believed.
+/// The expiry time of a certificate that this node presents or trusts, with the file that it came from.
 package struct CertificateEnd: Hashable, Sendable {
     package var file: String
-    /// Since 1970.
+    /// The expiry time in seconds since the Unix epoch.
     package var seconds: Int
 
-    /// So long before its end a certificate should have been renewed: authorities and their tools renew a month ahead.
+    /// How long before a certificate expires the warnings start. CAs and their tools renew a month ahead, so renewal is
+    /// overdue by then.
     package static let noticeSeconds = 14 * 86_400
 
     package init(file: String, seconds: Int) {
@@ -14,12 +15,11 @@ package struct CertificateEnd: Hashable, Sendable {
         self.seconds = seconds
     }
 
-    /// Of authorities that stand in one file: while one of them is valid, the others may have been replaced by it.
+    /// Uses the latest expiry in a CA bundle, because a CA that is still valid may have replaced the expired ones.
     package init(file: String, ofLast authorities: [Certificate]) {
         self.init(file: file, seconds: authorities.map(\.expirySeconds).max() ?? 0)
     }
 
-    /// What the operator has to know; nil while all is well.
     package func warning(at now: Int) -> String? {
         if seconds <= now { return "\(file) expired on \(WallTime(secondsSince1970: seconds).day): renew it" }
         return seconds - now <= Self.noticeSeconds

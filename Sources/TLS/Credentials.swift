@@ -1,11 +1,11 @@
 import COpenSSL
 
-/// What one end of a connection shows: its certificate, those between it and its authority's, and its key.
+/// A certificate chain (the leaf first, then the intermediates) with the leaf's private key.
 struct Credentials {
     let chain: [Certificate]
     let key: PrivateKey
 
-    /// Reads the files; what goes wrong names them.
+    /// Loads the certificate chain and the key. Errors include the path of the offending file.
     init(_ files: TLSServerSettings.KeyPair) throws(TLSFailure) {
         chain = try PEMFile.certificates(files.certificate)
         key = try PEMFile.key(files.key)
@@ -38,8 +38,8 @@ struct Credentials {
                 + "followed by the intermediate certificates")
     }
 
-    /// What clients may stumble over that do not sort the chain themselves; nil when each certificate is followed by that of
-    /// its issuer.
+    /// A warning if the chain is out of order, which breaks clients that do not sort it themselves. Nil if each
+    /// certificate is followed by its issuer.
     var disorder: String? {
         let place = chain.indices.dropLast().first { X509_check_issued(chain[$0 + 1].raw, chain[$0].raw) != X509_V_OK }
         return place.map {

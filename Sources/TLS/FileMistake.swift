@@ -1,4 +1,4 @@
-/// What a file is that should hold a certificate or a key in PEM, and what to do about it.
+/// Diagnoses why a file is not the expected PEM certificate or key, and suggests how to convert it.
 enum FileMistake {
     enum Wanted {
         case certificate, key
@@ -18,7 +18,7 @@ enum FileMistake {
         }
     }
 
-    /// Nil when nothing known is wrong with it.
+    /// Returns an error that explains what the file contains instead, or nil if no common mistake is recognized.
     static func failure(in text: [UInt8], wanted: Wanted) -> TLSFailure? {
         find(in: text, wanted: wanted).map { TLSFailure("not a PEM \(wanted.name): \($0)") }
     }
@@ -28,9 +28,9 @@ enum FileMistake {
         if text.starts(with: [0xff, 0xfe]) || text.starts(with: [0xfe, 0xff]) || text.prefix(2).contains(0) {
             return "the file is encoded in UTF-16; convert it with `iconv -f UTF-16 -t UTF-8 OLD > NEW`"
         }
-        // A sequence of ASN.1, which no text begins like.
+        // The file starts with a binary ASN.1 SEQUENCE, which no text file does.
         if text.first == 0x30, text.prefix(8).contains(where: { $0 < 9 }) {
-            // That of PKCS #12 is long and begins with the version 3.
+            // A PKCS #12 file has a long-form length, followed by the version number 3.
             return text.dropFirst(4).starts(with: [2, 1, 3])
                 ? "the file is PKCS #12; convert it with `openssl pkcs12 -in OLD -nodes -out NEW`"
                 : "the file is DER; convert it with `openssl \(wanted.command) -inform DER -in OLD -out NEW`"
@@ -57,7 +57,7 @@ enum FileMistake {
         }
     }
 
-    /// What stands behind `-----BEGIN`.
+    /// Returns the label of each `-----BEGIN` line, such as `CERTIFICATE`.
     private static func labels(in text: [UInt8]) -> [String] {
         let begin = "-----BEGIN "
         return text.split { $0 == 0x0a || $0 == 0x0d }.compactMap { line in

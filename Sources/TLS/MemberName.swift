@@ -1,10 +1,11 @@
-/// Whose certificate of a cluster's authority it is: a node's, or that of somebody who operates the cluster.
+/// The identity in a certificate issued by the cluster's CA: either a node or an operator.
 package enum MemberName: Equatable, Sendable, CustomStringConvertible {
     case node(NodeName)
-    /// `name` has letters, digits and `-_.` alone.
+    /// An operator, whose name may contain only letters, digits and `-_.`.
     case operatorNamed(String, cluster: String)
 
-    /// In a certificate. Nodes look for theirs, so an operator's certificate is of no use as a node.
+    /// The identity as a subjectAltName URI. Nodes require a node URI from their peers, so an operator's certificate
+    /// cannot act as a node.
     package var uri: String {
         switch self {
         case .node(let node): node.uri
@@ -42,7 +43,7 @@ package enum MemberName: Equatable, Sendable, CustomStringConvertible {
 }
 
 extension TLSSession {
-    /// Who the other end is in a cluster, as its certificate says; nil when it says nothing of that cluster.
+    /// Returns the peer's identity in `cluster`, or nil if its certificate has no URI for that cluster.
     package func peer(in cluster: String) -> MemberName? {
         peerURIs.compactMap(MemberName.init).first { $0.cluster == cluster }
     }

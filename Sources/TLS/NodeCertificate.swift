@@ -1,8 +1,8 @@
 import Glibc
 import Posix
 
-/// What a node proves itself with. Its files are read anew when they have changed, so that certificates are renewed
-/// without a restart; as long as the new ones can not be used, the old ones stay in force.
+/// The certificate with which a node authenticates to its peers. The files are reloaded when they change, so renewal
+/// needs no restart. If the new files are unusable, the previous certificate stays in use.
 package final class NodeCertificate {
     package let name: NodeName
     private let files: NodeCertificateFiles
@@ -10,13 +10,13 @@ package final class NodeCertificate {
     private var current: TLSContext
     private var refreshesAt: Instant
     private var remindsAt: Instant
-    /// Seconds since 1970.
+    /// The time at which the certificate expires, in seconds since the Unix epoch.
     package private(set) var expirySeconds: Int
 
     private static let refreshPause = Nanoseconds.seconds(1)
     private static let daySeconds = 86_400
 
-    /// Reads and checks the files, for a node of this name.
+    /// Loads the files and checks that the certificate was issued for the node `name`.
     package init(_ files: NodeCertificateFiles, name: NodeName, at now: Instant) throws(TLSFailure) {
         self.name = name
         self.files = files
@@ -26,14 +26,15 @@ package final class NodeCertificate {
         remindsAt = now
     }
 
-    /// Warns in the log, once a day, when the certificate expires soon or has.
+    /// Logs a warning, at most once a day, if the certificate has expired or expires soon.
     package func remind(at now: Instant) {
         guard now >= remindsAt else { return }
         remindsAt = now + .seconds(UInt64(Self.daySeconds))
         if let warning = warning(atSeconds: time(nil)) { Log.warning("tls: \(warning)") }
     }
 
-    /// What new connections go by.
+    /// Returns the TLS context for new connections, after reloading the files if they changed. Checks the files at most
+    /// once a second.
     package func context(at now: Instant) -> TLSContext {
         guard now >= refreshesAt else { return current }
         refreshesAt = now + Self.refreshPause
@@ -51,7 +52,6 @@ package final class NodeCertificate {
         return current
     }
 
-    /// What the operator should know about its validity; nil while all is well.
     package func warning(atSeconds now: Int) -> String? {
         let days = (expirySeconds - now) / Self.daySeconds
         if expirySeconds <= now { return "\(files.certificate) has expired, and the other nodes refuse it; renew it" }

@@ -1,10 +1,11 @@
-/// Where a node finds what it proves itself with, and whom it trusts. All in PEM.
+/// The paths of the PEM files with a node's certificate, its key and the CAs that it trusts.
 package struct NodeCertificateFiles: Hashable, Sendable {
-    /// The authority's certificate, one or several: those whose nodes are let in.
+    /// The path of the file with one or more CA certificates. Nodes whose certificates these CAs issued are accepted as
+    /// peers.
     package var authority: String
-    /// This node's certificate, and those between it and the authority's.
+    /// The path of the file with this node's certificate, followed by any intermediates.
     package var certificate: String
-    /// Its private key, without a pass phrase.
+    /// The path of the node's private key, which must not have a passphrase.
     package var key: String
 
     package init(authority: String, certificate: String, key: String) {

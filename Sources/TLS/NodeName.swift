@@ -1,4 +1,5 @@
-/// Which node a certificate is for: a URI among the alternative names of its subject (RFC 5280, section 4.2.1.6).
+/// Identifies the node that a certificate was issued for. It is encoded as a subjectAltName URI (RFC 5280, section
+/// 4.2.1.6).
 package struct NodeName: Equatable, Sendable, CustomStringConvertible {
     package var cluster: String
     package var node: UInt64

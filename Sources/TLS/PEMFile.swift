@@ -1,7 +1,7 @@
 import Glibc
 import Posix
 
-/// Reads certificates and keys; what goes wrong names the file.
+/// Reads certificates and keys from PEM files. Errors include the file's path.
 package enum PEMFile {
     private static let limit = 1 << 20
 
@@ -9,7 +9,8 @@ package enum PEMFile {
         try reading(path, allowsPipes: allowsPipes) { text throws(TLSFailure) in try Certificate.readAll(text) }
     }
 
-    /// Why some of the certificates in a file are left out; nil when all of them can be read.
+    /// Returns the error that keeps some certificates in the file from being loaded, or nil if all of them can be
+    /// parsed.
     package static func flaw(in path: String) -> TLSFailure? {
         do throws(TLSFailure) {
             try reading(path) { text throws(TLSFailure) in
@@ -34,13 +35,13 @@ package enum PEMFile {
         do throws(SystemError) { text = try readFile(path, limit: limit, allowsPipes: allowsPipes) } catch {
             throw TLSFailure("\(error); \(error.cure)")
         }
-        // Editors of other systems put a mark in front, by which the first certificate would go unseen.
+        // Some editors prepend a UTF-8 byte order mark, which would make OpenSSL skip the first certificate.
         let mark: [UInt8] = [0xef, 0xbb, 0xbf]
         let plain = text.starts(with: mark) ? Array(text.dropFirst(mark.count)) : text
         do throws(TLSFailure) { return try body(plain) } catch { throw TLSFailure("\(path): \(error)") }
     }
 
-    /// A key that everybody may read proves nothing.
+    /// Rejects a world-readable private key, because such a key cannot prove anyone's identity.
     private static func checkSecrecy(_ path: String) throws(TLSFailure) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o007 == 0 else {
@@ -49,15 +50,15 @@ package enum PEMFile {
     }
 }
 
-/// By what a changed file is known without reading it.
+/// A file's inode, size and ctime, which reveal a change without reading the file.
 package struct FileFingerprint: Equatable, Sendable {
     private var inode: UInt = 0
     private var bytes = 0
-    /// Of content or rights: a key may have become one that others can not read.
+    /// The file's ctime. Unlike mtime, it also changes when the permissions of a world-readable key are fixed.
     private var changedSeconds = 0
     private var changedNanoseconds = 0
 
-    /// Of a file that is not there too.
+    /// Takes the fingerprint of the file at `path`. A missing file has the all-zero fingerprint.
     package init(_ path: String) {
         var status = stat()
         guard stat(path, &status) == 0 else { return }

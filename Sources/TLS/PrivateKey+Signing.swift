@@ -1,12 +1,12 @@
 import COpenSSL
 
-/// What authorities want of keys on the curve P-256, which are those that `make` makes.
+/// The operations that ACME needs. They require a P-256 key, as `generate` creates.
 extension PrivateKey {
     private static let numberBytes = 32
 
-    /// Both coordinates of the public key, 32 bytes each.
+    /// The x and y coordinates of the public key, 32 bytes each.
     package var publicPoint: [UInt8] {
-        // A byte that says that both are there comes first.
+        // The encoded point starts with one byte that marks it as uncompressed.
         var point = [UInt8](repeating: 0, count: 1 + 2 * Self.numberBytes)
         var count = 0
         let isRead = EVP_PKEY_get_octet_string_param(raw, "pub", &point, point.count, &count) == 1
@@ -14,7 +14,7 @@ extension PrivateKey {
         return Array(point.dropFirst())
     }
 
-    /// ES256 (RFC 7518, section 3.4): both numbers of the signature, 32 bytes each.
+    /// Signs with ES256 (RFC 7518, section 3.4) and returns R followed by S, 32 bytes each.
     package func signature(of bytes: [UInt8]) throws(TLSFailure) -> [UInt8] {
         guard let context = EVP_MD_CTX_new() else { throw .noted("cannot sign") }
         defer { EVP_MD_CTX_free(context) }
@@ -38,7 +38,7 @@ extension PrivateKey {
         return numbers
     }
 
-    /// A request for a certificate with this one name, in DER (RFC 2986).
+    /// Returns a DER-encoded certificate signing request (RFC 2986) for a single DNS name.
     package func certificateRequest(for name: String) throws(TLSFailure) -> [UInt8] {
         let failure = "cannot create a certificate request"
         guard let request = X509_REQ_new(), let extensions = OPENSSL_sk_new_null() else { throw .noted(failure) }

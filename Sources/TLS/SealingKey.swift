@@ -1,16 +1,15 @@
 import COpenSSL
 
-/// A key for secrets that lie where others can read: AES-256 in GCM, so that nobody can change them unnoticed either.
+/// An AES-256-GCM key that encrypts and authenticates secrets that are stored where others can read them.
 package struct SealingKey: Equatable, Sendable {
     package static let byteCount = 32
     private static let nonceBytes = 12
     private static let tagBytes = 16
 
     package let bytes: [UInt8]
-    /// Tells keys apart, and says nothing of them.
+    /// Identifies the key without revealing it. The ID is derived from the key's SHA-256 digest.
     package let id: UInt64
 
-    /// Nil unless there are `byteCount`.
     package init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
@@ -24,7 +23,10 @@ package struct SealingKey: Equatable, Sendable {
         return (0..<count).map { _ in UInt8.random(in: 0...255, using: &source) }
     }
 
-    /// - Parameter purpose: what it is a secret of. Only who says the same gets it back, so that none stands for another.
+    /// Encrypts a secret.
+    ///
+    /// - Parameter purpose: Authenticated as associated data. Decryption requires the same value, so one secret cannot
+    ///   be substituted for another.
     package func seal(_ secret: [UInt8], for purpose: String) throws(TLSFailure) -> SealedSecret {
         let nonce = Self.randomBytes(Self.nonceBytes)
         var tag = [UInt8](repeating: 0, count: Self.tagBytes)
@@ -34,7 +36,7 @@ package struct SealingKey: Equatable, Sendable {
         return SealedSecret(key: id, bytes: nonce + tag + text)
     }
 
-    /// Nil when it was sealed with another key or for another purpose, or was changed.
+    /// Decrypts a secret. Returns nil if it was sealed with another key or for another purpose, or was tampered with.
     package func open(_ sealed: SealedSecret, for purpose: String) -> [UInt8]? {
         let (nonce, rest) = (sealed.bytes.prefix(Self.nonceBytes), sealed.bytes.dropFirst(Self.nonceBytes))
         guard sealed.key == id, rest.count > Self.tagBytes else { return nil }
@@ -62,9 +64,8 @@ package struct SealingKey: Equatable, Sendable {
     }
 }
 
-/// A secret that only the holders of a key can read.
+/// A secret encrypted with a `SealingKey`.
 package struct SealedSecret: Equatable, Sendable {
-    /// The `id` of the key.
     package let key: UInt64
     package let bytes: [UInt8]
 

@@ -1,10 +1,10 @@
 import COpenSSL
 
-/// The SHA-256 of a secret with so many random bits that nobody finds it from this.
+/// The SHA-256 digest of a secret that has enough entropy to make a brute-force search infeasible.
 package struct SecretDigest: Equatable, Sendable {
     package static let byteCount = 32
 
-    /// Eight bytes each, the first one lowest.
+    /// The digest as four little-endian 64-bit words.
     package let words: InlineWords
 
     package struct InlineWords: Equatable, Sendable {
@@ -18,7 +18,7 @@ package struct SecretDigest: Equatable, Sendable {
 
     package init(_ words: InlineWords) { self.words = words }
 
-    /// Allocates nothing, and takes a fraction of a microsecond.
+    /// Hashes the secret without allocating, in a fraction of a microsecond.
     package init(of secret: UnsafeRawBufferPointer) {
         var words = InlineWords()
         withUnsafeMutableBytes(of: &words) { gw_sha256(secret.baseAddress, secret.count, $0.baseAddress) }

@@ -1,12 +1,11 @@
 import COpenSSL
 
-/// Random bytes that both ends of a connection know, and prove to know in place of certificates.
+/// A random TLS pre-shared key with which both endpoints authenticate instead of with certificates.
 package struct SharedSecret: Equatable, Sendable {
     package static let byteCount = Int(GW_SECRET_BYTES)
 
     package let bytes: [UInt8]
 
-    /// Nil unless there are `byteCount`.
     package init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
@@ -18,7 +17,7 @@ package struct SharedSecret: Equatable, Sendable {
     }
 }
 
-/// The copy of a secret that the connections of a context go by. It has to outlive the context.
+/// The copy of a pre-shared key that an `SSL_CTX` points to. It must outlive the context.
 struct InstalledSecret: ~Copyable {
     private let memory: UnsafeMutableRawPointer
 

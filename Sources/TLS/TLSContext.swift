@@ -1,11 +1,11 @@
 import COpenSSL
 
-/// What both ends of the connections between nodes go by: TLS 1.3, and a certificate of the cluster's authority at
-/// either end.
+/// The OpenSSL context for mutual TLS between nodes: TLS 1.3 only, with a certificate from the cluster's CA on both
+/// sides.
 package final class TLSContext: @unchecked Sendable {
     let raw: OpaquePointer
 
-    /// `chain` begins with the node's own certificate.
+    /// Creates the context. `chain` must start with the node's own certificate.
     package init(chain: [Certificate], key: PrivateKey, authorities: [Certificate]) throws(TLSFailure) {
         guard let raw = SSL_CTX_new(TLS_method()) else { throw .noted("cannot set up TLS") }
         self.raw = raw
@@ -18,7 +18,6 @@ package final class TLSContext: @unchecked Sendable {
         }
     }
 
-    /// The same from files.
     package convenience init(_ files: NodeCertificateFiles, allowsPipes: Bool = false) throws(TLSFailure) {
         let authorities = try PEMFile.certificates(files.authority, allowsPipes: allowsPipes)
         let chain = try PEMFile.certificates(files.certificate, allowsPipes: allowsPipes)

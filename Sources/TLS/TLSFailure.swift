@@ -1,15 +1,14 @@
 import COpenSSL
 
-/// Why certificates can not be used, or a connection can not be secured; one line for people.
+/// A certificate or TLS connection error, described in one human-readable line.
 package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
-    /// What arrives is not TLS.
     package static let noTLS = TLSFailure("it does not speak TLS")
 
     package init(_ description: String) { self.description = description }
 
-    /// What OpenSSL noted last on this thread, and forgets by this.
+    /// Drains this thread's OpenSSL error queue and appends the reason of the oldest entry to the message.
     static func noted(_ what: String) -> TLSFailure {
         var first: UInt = 0
         while case let code = ERR_get_error(), code != 0 {
@@ -19,7 +18,8 @@ package struct TLSFailure: Error, Equatable, Sendable, CustomStringConvertible {
         return TLSFailure("\(what): \(String(cString: reason))")
     }
 
-    /// The reason of the newest error in OpenSSL's own part, nil when there is none.
+    /// The reason code of the newest entry in OpenSSL's error queue, or nil if the queue is empty or the entry is not
+    /// from libssl.
     static var notedReason: Int32? {
         let code = ERR_peek_last_error()
         return code != 0 && gw_is_ssl_error(code) == 1 ? gw_reason(code) : nil

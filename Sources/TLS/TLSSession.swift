@@ -1,8 +1,7 @@
-/// One secured connection, without a socket: bytes of the wire go in and come out, and so does the plain text. For
-/// connections whose threads have few of them; each has a wire of its own.
+/// A TLS connection that works on memory instead of a socket and has its own buffers. The caller moves the ciphertext
+/// to and from the network. Meant for threads with few connections.
 package final class TLSSession {
     package enum Role {
-        /// The end that dialled.
         case client
         case server
     }
@@ -10,26 +9,25 @@ package final class TLSSession {
     package enum State: Equatable {
         case handshake
         case open
-        /// The other end has said that nothing more comes.
+        /// The peer has sent close_notify.
         case closed
     }
 
     package private(set) var state = State.handshake
-    /// Why the last call failed, in the words for a server that was dialled.
+    /// The reason why the last call failed, described from the point of view of a TLS client.
     package private(set) var serverFault: ServerFault?
     private let wire: TLSWire
     private let link: TLSLink
-    /// For the other end.
     private var unsent: [UInt8] = []
 
-    /// The largest plain text of a record (RFC 8446, section 5.1).
+    /// The maximum plaintext size of a TLS record (RFC 8446, section 5.1).
     private static let recordBytes = 16 << 10
-    /// What a record adds: header, content type and tag (RFC 8446, section 5.2).
+    /// The bytes that a TLS record adds: header, content type and authentication tag (RFC 8446, section 5.2).
     private static let recordOverhead = 22
-    /// What a handshake says at once, certificates included.
+    /// The size of the output buffer, which must hold one handshake flight including its certificates.
     private static let wireBytes = 64 << 10
 
-    /// Between nodes, or between a node and who operates it.
+    /// Creates a mutual TLS connection between two nodes, or between an operator and a node.
     package init(_ context: TLSContext, _ role: Role) throws(TLSFailure) {
         wire = try TLSWire(capacity: Self.wireBytes)
         guard let link = TLSLink(role, of: context, on: wire) else {
@@ -38,7 +36,7 @@ package final class TLSSession {
         self.link = link
     }
 
-    /// To a server at `address`, which is numeric and without a port.
+    /// Creates a client connection. `address` is the server's numeric IP address without a port.
     package init(dialling address: String, as client: TLSClient, offering offer: ApplicationProtocol.Offer = .none)
         throws(TLSFailure)
     {
@@ -51,14 +49,14 @@ package final class TLSSession {
 
     deinit { link.free() }
 
-    /// Sets the handshake going; only the client has something to say at first.
+    /// Starts the handshake. Only a client produces output at this point.
     package func begin() throws(TLSFailure) {
         defer { takeFromWire() }
         try shakeHands()
     }
 
-    /// Takes what came from the wire, and hands over the plain text in it, piece by piece. What is to be sent in
-    /// answer, an alert included, comes from `takeOutput`, after an error too.
+    /// Processes ciphertext from the peer and passes the decrypted data to `plaintext` in chunks. Call `takeOutput`
+    /// afterwards even if this throws, because the output may contain an alert.
     package func receive(
         _ bytes: UnsafeRawBufferPointer, into plainText: (UnsafeRawBufferPointer) -> Void
     ) throws(TLSFailure) {
@@ -68,7 +66,7 @@ package final class TLSSession {
         if state == .open { try decrypt(plainText) }
     }
 
-    /// Encrypts; only when open.
+    /// Encrypts the data and queues it for `takeOutput`. The handshake must be complete.
     package func send(_ plainText: [UInt8]) throws(TLSFailure) {
         precondition(state != .handshake, "nothing is sent before the other end is known")
         var rest = plainText[...]
@@ -79,25 +77,24 @@ package final class TLSSession {
         }
     }
 
-    /// What has to go to the wire.
+    /// Passes the pending ciphertext, if any, to `body`, which must send it to the peer.
     package func takeOutput(_ body: (UnsafeRawBufferPointer) -> Void) {
         if unsent.isEmpty { return }
         unsent.withUnsafeBytes(body)
         unsent = []
     }
 
-    /// At the most so many bytes go to the wire for a plain text of this size.
+    /// Returns an upper bound on the ciphertext size for a plaintext of the given size.
     package static func wireBytes(of plainBytes: Int) -> Int {
         plainBytes + (plainBytes / recordBytes + 1) * recordOverhead
     }
 
-    /// The protocol that the server chose by ALPN.
     package var applicationProtocol: ApplicationProtocol? { link.applicationProtocol }
 
-    /// The URIs in the certificate of the other end, once that is known.
+    /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
     package var peerURIs: [String] { link.peerURIs }
 
-    /// What was offered to the wire has been read, or is of no use any more.
+    /// Moves the BIO's output to `pendingOutput` and drops its input, which has been consumed or is no longer needed.
     private func takeFromWire() {
         wire.offer(UnsafeRawBufferPointer(start: nil, count: 0))
         unsent += wire.output

@@ -3,18 +3,20 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// All that the binary does.
+/// The program's entry point, which parses the command line and dispatches to the command.
 package enum Program {
-    /// - Parameter arguments: Without the program's own name.
-    /// - Returns: With what the process is to exit.
+    /// Runs the program.
+    ///
+    /// - Parameter arguments: The command-line arguments, without the program name.
+    /// - Returns: The exit code of the process.
     package static func main(_ arguments: [String]) -> Int32 {
         Inheritance.shed()
         SystemAuthorities.find()
-        // Not a command for people: a gateway starts its guard by it.
+        // The gateway starts its guard process with this internal command.
         if arguments.count == 2, arguments[0] == GuardProcess.command {
             return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
         }
-        // Nor this one: a process that is upgraded starts the next one by it.
+        // During an upgrade, the old process starts the new process with this internal command.
         if arguments.count == 2, arguments[0] == NewProcess.command {
             return Run.takeOver(configPath: arguments[1]).rawValue
         }
@@ -176,7 +178,6 @@ package enum Program {
         try access.client(environment)
     }
 
-    /// Of one node alone.
     private static func ownClient(_ access: AdminAccess) throws(CommandFailure) -> ClusterClient {
         try access.client(environment, ofOneNode: true)
     }

@@ -1,2 +1,2 @@
-/// What `gwnode version` prints and nodes tell each other.
+/// The program version, which `gwnode version` prints and nodes report to each other.
 package let gwnodeVersion = "0.2.0"

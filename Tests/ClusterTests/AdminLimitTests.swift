@@ -42,7 +42,7 @@ extension ClusterTests {
             }
         }
 
-        /// Repeats a request while an election makes it fail.
+        /// Sends the request, and retries while it fails with 503 or 504 because of an election.
         private func send(
             _ request: RequestGenerator.Request, to node: Int, of cluster: TestCluster
         ) throws -> BlockingClient.Response {
@@ -55,7 +55,7 @@ extension ClusterTests {
             return try #require(last)
         }
 
-        /// Writes as many bytes as make every node save a snapshot.
+        /// Writes enough data to make every node save a snapshot.
         private func forceSnapshots(in cluster: TestCluster) throws {
             let value = String(repeating: "x", count: KeySpace.Limit.valueBytes)
             let leader = try cluster.leader()

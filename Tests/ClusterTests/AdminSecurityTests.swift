@@ -6,7 +6,7 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct AdminSecurityTests {
-        /// One node, whose admin API speaks TLS and asks for certificates.
+        /// Starts one node whose admin API uses TLS and requires client certificates.
         private func cluster() throws -> TestCluster {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             let node = cluster.directory + "/gw1.json5"

@@ -5,7 +5,8 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct AdminSocketTests {
-        /// As an operator has it: by the command line, over a kill, with the user's name in the history.
+        /// Uses the Unix socket through the CLI, before and after a kill, and expects the user's name in the
+        /// configuration history.
         @Test func nodeIsAskedOnItsSocketAndTakesItOverFromOneThatWasKilled() throws {
             let cluster = try TestCluster(nodes: 1)
             cluster.kill(1, signal: SIGTERM)

@@ -48,7 +48,8 @@ extension ClusterTests {
 
         @Test func eachAlgorithmDoesWhatItsNameSays() throws {
             let cluster = try TestCluster(nodes: 1)
-            // The first check alone decides, and one that comes too late takes a backend out of its turn.
+            // The first health check alone decides a backend's state, so a late one would take the backend out of
+            // rotation.
             let areUp = eventually { () -> Bool? in
                 let backends = cluster.status()?.upstreams.flatMap(\.backends) ?? []
                 return !backends.isEmpty && backends.allSatisfy { $0.reason == "status 200" } ? true : nil
@@ -77,7 +78,7 @@ extension StatusView.Backend {
 }
 
 extension TestCluster {
-    /// Which backends answered `count` requests, each on a connection of its own.
+    /// Sends `count` requests, each on a new connection, and returns the names of the backends that responded.
     func names(_ count: Int, _ path: String) -> [String] {
         (0..<count).map { _ in (try? BlockingClient.get(nodes[0].proxy, path))?.fields["x-backend"] ?? "nobody" }
     }

@@ -7,9 +7,9 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// A renewal has left a file that can not be used.
+    /// Tests a node after a renewal has left an unusable certificate file.
     @Suite struct BadCertificateTests {
-        /// A node with HTTPS for two shops, each with a certificate of its own.
+        /// A node that serves two HTTPS sites, each with its own certificate.
         private final class Shops {
             let cluster: TestCluster
             let port: UInt16
@@ -36,7 +36,7 @@ extension ClusterTests {
 
             func spoil(_ shop: String) throws { try replaceFile(file(shop), with: []) }
 
-            /// The configuration; `more` are further certificates.
+            /// Applies a configuration with the certificates of both sites and `extraCertificates`.
             @discardableResult
             func apply(comment: String = "", more: String = "") throws -> (status: Int32, output: String) {
                 let pairs = ["bad", "good"].map {
@@ -51,7 +51,8 @@ extension ClusterTests {
                 return try cluster.runUntilTaken(["config", "apply", path])
             }
 
-            /// Of the certificate that clients of a shop see; nil when they see none of that name.
+            /// Returns the serial number of the certificate that the site's clients get, or nil if they get none for
+            /// its name.
             func serial(_ shop: String) -> String? {
                 let seen = try? cluster.run(
                     [
@@ -84,7 +85,7 @@ extension ClusterTests {
             let said = eventually { shops.problem }
             #expect(said?.contains("cannot use ") == true && said?.contains("/bad.crt: ") == true, "\(said ?? "")")
             #expect(shops.logs("the previous one stays in use"))
-            // What has nothing to do with it goes on; what would bring another one in does not.
+            // An unrelated change is accepted, but a change that adds another unusable certificate is refused.
             let (status, output) = try shops.apply(comment: "another")
             #expect(status == 0, "\(output)")
             let refused = try shops.apply(more: ", { certificate: \"/nowhere.crt\", key: \"/nowhere.key\" }")
@@ -96,7 +97,7 @@ extension ClusterTests {
             #expect(eventually { shops.serial("good") } != nil, "\(shops.cluster.logs())")
             #expect(shops.serial("bad") == nil)
             #expect(shops.logs("clients that ask for its names get another certificate"))
-            // What this process never had can not be lost by another.
+            // The running process never loaded the bad certificate, so an upgrade cannot lose it.
             let upgrade = try shops.cluster.runUntilTaken(["upgrade"])
             #expect(upgrade.status == 0, "\(upgrade.output)")
             #expect(shops.serial("good") != nil)

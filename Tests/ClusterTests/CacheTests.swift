@@ -7,7 +7,8 @@ import Synchronization
 import Testing
 import Waiting
 
-/// A backend of pages that expire after a second, but for those below /page/plain. It counts who asks, and can have them wait.
+/// A backend that counts requests and can delay its responses. Its pages expire after one second, except those under
+/// /page/plain, which have no Cache-Control.
 private final class PageBackend: Sendable {
     private let acceptor: Acceptor
     private let state = Mutex((requests: [String: Int](), isHeld: false))
@@ -29,12 +30,12 @@ private final class PageBackend: Sendable {
 
     func requests(for path: String) -> Int { state.withLock { $0.requests[path] ?? 0 } }
 
-    /// Whether those who ask from now on wait; pages that were waited for last for a minute.
+    /// Starts or stops holding responses back. A response that was held has a `max-age` of one minute.
     func hold(_ isHeld: Bool) { state.withLock { $0.isHeld = isHeld } }
 
     private func serve(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)
-        // The requests of these tests come whole and one at a time.
+        // In these tests, each read returns exactly one complete request.
         while true {
             let count = recv(connection, &bytes, bytes.count, 0)
             guard count > 0 else { return }
@@ -53,7 +54,7 @@ private final class PageBackend: Sendable {
     }
 }
 
-/// One of many clients that ask at the same time.
+/// A client that sends and receives in separate steps, so that many requests can be in flight at once.
 private final class Asker {
     private var client: BlockingClient
 
@@ -64,7 +65,7 @@ private final class Asker {
 }
 
 extension ClusterTests {
-    /// Nodes that fetch for each other.
+    /// Tests the cache across nodes, which fetch pages from each other.
     @Suite struct CacheTests {
         private static let clients = 1000
 
@@ -78,8 +79,8 @@ extension ClusterTests {
             return cluster
         }
 
-        /// Has the nodes get these pages, and waits until they have expired, and no node is left alone any more for what it has
-        /// missed before.
+        /// Caches the pages on the nodes. Then waits until the pages have expired and no node still avoids a peer
+        /// because of an earlier failed fetch.
         private func expire(_ paths: [String], at nodes: [TestCluster.Node]) throws {
             for node in nodes {
                 for path in paths {
@@ -100,7 +101,7 @@ extension ClusterTests {
             return askers
         }
 
-        /// What the nodes count of pages that another one did not bring.
+        /// Returns the metric lines of all nodes that count failed peer fetches.
         private func failedFetches(_ cluster: TestCluster) throws -> [Substring] {
             var lines: [Substring] = []
             for node in cluster.nodes {
@@ -112,8 +113,8 @@ extension ClusterTests {
             return lines
         }
 
-        /// On a busy machine, the owner of a page may give no sign in time, so that another node fetches it, too:
-        /// then the next page counts.
+        /// On a busy machine, the page's owner may not respond in time, and another node then fetches the page too. In
+        /// that case the test retries with a new page.
         @Test func oneRequestBringsAnExpiredPageToAllNodes() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
@@ -162,14 +163,14 @@ extension ClusterTests {
             }
         }
 
-        /// A node asks itself for the pages that it owns. Of so many, some are its own.
+        /// A node sends the peer fetch for a page that it owns to itself. With this many pages, it owns some of them.
         @Test func nobodyWaitsForARevalidation() throws {
             let backend = try PageBackend()
             defer { backend.stop() }
             let cluster = try cluster(backend)
             let node = cluster.nodes[0]
             var isServed = false
-            // On a busy machine, a node may give no sign in time: then the next pages count.
+            // On a busy machine, a peer may not respond in time. In that case, retry with new pages.
             for attempt in 0..<20 where !isServed {
                 let paths = (0..<24).map { "/page/lenient/\(attempt)/\($0)" }
                 try expire(paths, at: [node])
@@ -183,7 +184,7 @@ extension ClusterTests {
             #expect(isServed, "\(cluster.logs())")
         }
 
-        /// Some of the pages are with the node that dies, or that hangs, while the others wait for it.
+        /// The node that dies or hangs owns some of the pages, and the other nodes are waiting for it.
         @Test(arguments: [SIGKILL, SIGSTOP]) func aLostOwnerKeepsNoPageBack(signal: Int32) throws {
             let backend = try PageBackend()
             defer { backend.stop() }
@@ -195,7 +196,7 @@ extension ClusterTests {
             cluster.nodes[2].process?.signal(signal)
             backend.hold(false)
             for asker in askers { #expect(try asker.answer().status == 200) }
-            // Without it, as before.
+            // The cluster keeps serving new pages without the lost node.
             for path in paths { #expect(try BlockingClient.get(cluster.nodes[0].proxy, path + "/new").status == 200) }
         }
     }

@@ -15,7 +15,7 @@ extension ClusterTests {
             eventually { cluster.log(of: id).contains(text) ? true : nil } == true
         }
 
-        /// The key as node `id` itself has it, without asking the others.
+        /// Reads the key `color` from node `id` with a stale read, which does not involve the other nodes.
         private func localValue(_ cluster: TestCluster, _ id: Int) -> String? {
             let response = try? BlockingClient.get(cluster.nodes[id - 1].admin, "/v1/keys/color?stale")
             return response?.status == 200 ? response?.body : nil
@@ -43,7 +43,7 @@ extension ClusterTests {
             try cluster.waitUntilLevel()
             #expect(try cluster.runUntilTaken(["keys", "put", "color", "red"]).status == 0)
 
-            // Another authority's node, then one without a certificate, then the right one again.
+            // Restart node 3 with a certificate from another CA, then with none, then with the right one.
             try restart(cluster, 3, folder: "rogue")
             #expect(logged(cluster, 1, "its certificate is refused"))
             #expect(logged(cluster, 3, "it refuses this node's certificate: unknown CA"))
@@ -71,8 +71,8 @@ extension ClusterTests {
             #expect(again == 1 && whyNot.contains("ca.crt exists"), "\(whyNot)")
             let (renewed, said) = try cluster.run(issue + ["--renew"])
             #expect(renewed == 0, "\(said)")
-            // One that comes back with the new certificate meets nodes that run since before it was made; they look
-            // for new files once a second at the most.
+            // A node restarts with its new certificate and connects to nodes that started before the renewal. Retry,
+            // because they check for new files at most once a second.
             let taken = eventually { () -> Bool? in
                 try? restart(cluster, 2, folder: "secrets")
                 try? cluster.waitUntilLevel()

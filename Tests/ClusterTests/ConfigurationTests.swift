@@ -5,7 +5,8 @@ import Waiting
 
 extension ClusterTests {
     @Suite(SharedCluster()) struct ConfigurationTests {
-        /// With one, a failover after a kill takes 30 ms instead of 5. Only workers with epoll gain enough by it.
+        /// With a Linux AIO ring mapped, failover after a kill takes 30 ms instead of 5. Only epoll workers gain enough
+        /// from the ring to justify that.
         @Test func aNodeWithIoUringMapsNoRingForSubmit() throws {
             let cluster = try SharedCluster.get()
             for node in cluster.nodes where cluster.log(of: node.id).contains("engine io_uring") {
@@ -97,7 +98,8 @@ extension ClusterTests {
     }
 }
 
-/// The inodes of the sockets that listen on an IPv4 address: another one would be another socket.
+/// Returns the inodes of the sockets that listen on an IPv4 address. A changed inode means that the socket was
+/// reopened.
 private func listeningSockets(on address: SocketAddress) -> Set<Substring> {
     let table = (try? readFile("/proc/net/tcp", limit: 64 << 20)) ?? []
     let number = String(address.ip.v4.byteSwapped, radix: 16, uppercase: true)
@@ -106,7 +108,7 @@ private func listeningSockets(on address: SocketAddress) -> Set<Substring> {
     let local = "\(padded(number, 8)):\(padded(port, 4))"
     let inodes = String(decoding: table, as: UTF8.self).split(separator: "\n").compactMap { line -> Substring? in
         let columns = line.split(separator: " ")
-        // Local address, state (0A: listening) and inode.
+        // Columns 1, 3 and 9 are the local address, the state (0A is LISTEN) and the inode.
         guard columns.count > 9, columns[1] == local, columns[3] == "0A" else { return nil }
         return columns[9]
     }

@@ -17,7 +17,7 @@ extension ClusterTests {
             #expect(drill.output.contains("2 rounds, "), "\(drill.output)")
             let rounds = drill.output.split(separator: "\n").filter { $0.contains(" -> gw") }
             #expect(rounds.count == 2 && rounds.allSatisfy { $0.contains(" ms ") }, "\(drill.output)")
-            // A node that was started again a moment ago may not have heard of the newest term.
+            // A node that has just restarted may not know the latest term yet.
             let isLater = eventually { (cluster.status()?.term ?? 0) >= before.term + 2 ? true : nil }
             #expect(isLater == true, "each round elects somebody\n\(cluster.logs())")
             let isMended = eventually { () -> Bool? in
@@ -27,7 +27,7 @@ extension ClusterTests {
             #expect(isMended == true, "\(cluster.logs())")
         }
 
-        /// ^C in the middle of a round leaves nothing broken.
+        /// Ctrl-C in the middle of a round still undoes the fault.
         @Test func mendsWhenInterrupted() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilLevel()

@@ -5,22 +5,24 @@ import Testing
 import Waiting
 
 extension Tag {
-    /// Starts real processes.
+    /// Marks tests that start real processes.
     @Tag static var processes: Self
 }
 
-/// How often each kill is repeated; `make test` keeps to the number that the project promises.
+/// The number of times that each kill is repeated. `make test` uses the default, which is the number that the project
+/// promises.
 private let rounds = Int(getenv("GWNODE_ROUNDS").map { String(cString: $0) } ?? "30") ?? 30
 
 extension ClusterTests {
     @Suite struct FailoverTests {
-        /// Promise 2 of the design: one dead node of three is a blip.
+        /// Losing one node of three must cause only a brief outage.
         @Test func anotherNodeServesTheVirtualAddressAfterTheLeaderIsKilled() throws {
             let cluster = try TestCluster(timing: .lan)
             var gaps: [Double] = []
             for round in 1...rounds {
                 try cluster.waitUntilLevel()
-                // With this timing a busy machine elects at any time, which leaves the outcome of a change open.
+                // With this timing, a busy machine can start an election at any time, which leaves the outcome of a
+                // change unknown.
                 let isApplied = eventually { () -> Bool? in
                     (try? cluster.applyGatewayFile(comment: "round \(round)"))?.status == 0 ? true : nil
                 }
@@ -128,6 +130,6 @@ extension ClusterTests {
     }
 }
 
-/// All cluster tests run one after the other: each uses the whole machine.
+/// The cluster tests run serially, because each uses the whole machine.
 @Suite(.serialized, .tags(.processes))
 struct ClusterTests {}

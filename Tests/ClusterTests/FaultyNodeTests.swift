@@ -3,7 +3,7 @@ import Raft
 import Testing
 
 extension ClusterTests {
-    /// A member says what can not be right.
+    /// Tests a cluster in which one member sends invalid Raft messages.
     @Suite struct FaultyNodeTests {
         @Test func aVeryHighTermEndsNoElections() throws {
             let cluster = try TestCluster()

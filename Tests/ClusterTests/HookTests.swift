@@ -5,7 +5,8 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Virtual addresses that a command moves: here a file beside the nodes says who has it, as a cloud would.
+    /// Tests virtual addresses that are moved by a hook command. A file records the holder, in place of a cloud
+    /// provider's API.
     @Suite struct HookTests {
         private static let script = """
             #!/bin/sh
@@ -36,13 +37,13 @@ extension ClusterTests {
             cluster.kill(first)
             let second = try #require(holder(of: cluster, otherThan: first), "\(cluster.logs())")
 
-            // Somebody takes it away: the holder finds out, resigns, and whoever leads then claims it.
+            // Remove the address externally. The holder notices and resigns, and the next leader claims the address.
             try "nobody\n".write(toFile: "\(cluster.directory)/association", atomically: false, encoding: .utf8)
             #expect(holder(of: cluster, otherThan: first) != nil, "\(cluster.logs())")
             let reason = "resigning as leader, another program removed the address"
             #expect(eventually { cluster.log(of: second).contains(reason) ? true : nil } == true, "\(cluster.logs())")
 
-            // A stop releases it; alone, the last one has no quorum and may not claim.
+            // A node releases the address when it stops. The last node has no quorum, so it cannot claim the address.
             for node in cluster.running { cluster.kill(node.id, signal: SIGTERM) }
             #expect(association(in: cluster) == nil)
         }
@@ -51,7 +52,7 @@ extension ClusterTests {
             try? String(contentsOfFile: "\(cluster.directory)/association", encoding: .utf8)
         }
 
-        /// The node that the file and the status name.
+        /// Waits until the file and the status name the same holder, and returns that node.
         private func holder(of cluster: TestCluster, otherThan former: Int? = nil) -> Int? {
             eventually { () -> Int? in
                 guard let holder = cluster.status()?.virtualAddresses.first?.holder, holder != former else {

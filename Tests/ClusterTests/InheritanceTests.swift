@@ -5,7 +5,8 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// What whoever starts the program has left it.
+    /// Tests how the program handles the descriptors, signal dispositions and environment that it inherits from its
+    /// parent.
     @Suite struct InheritanceTests {
         @Test func closedDescriptorsAndIgnoredSignalsDoNotStay() throws {
             let address = freeAddress()

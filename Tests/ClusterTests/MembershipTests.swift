@@ -3,14 +3,14 @@ import Posix
 import Testing
 import Waiting
 
-/// Exit code of a node that was removed, as the documentation has it.
+/// The documented exit code of a node that was removed from the cluster.
 private let removedCode: Int32 = 4
 
 private let transfers = 20
 
 extension ClusterTests {
     @Suite struct MembershipTests {
-        /// Every original node is replaced, by way of five, while somebody writes.
+        /// Replaces every original node while writes are in flight. The cluster has five members at its largest.
         @Test func threeNodesGrowToFiveAndShrinkToThreeOthersUnderWriteLoad() throws {
             let cluster = try TestCluster()
             try cluster.waitUntilLevel()
@@ -79,7 +79,7 @@ extension ClusterTests {
             let next = try #require(eventually { cluster.status()?.leader.flatMap { $0 == drained ? nil : $0 } })
             #expect(try cluster.run(["leader", "transfer", "--to", "gw\(drained)"]).output.contains("is drained"))
 
-            // It remembers over a restart.
+            // The drained state survives a restart.
             cluster.kill(drained, signal: SIGTERM)
             try cluster.start(drained)
             try cluster.waitUntilLevel()
@@ -91,7 +91,7 @@ extension ClusterTests {
             let page = try BlockingClient.get(admin, "/metrics").body
             #expect(page.contains("\ngwnode_drained 1\n"))
 
-            // Of the two that are left, the one that is not drained leads.
+            // When the leader dies, the remaining node that is not drained must win the election.
             cluster.kill(next)
             let third = try #require([1, 2, 3].first { $0 != drained && $0 != next })
             let nextLeader = eventually { cluster.status(of: third)?.leader.flatMap { $0 == next ? nil : $0 } }
@@ -131,7 +131,7 @@ extension TestCluster {
         return try runUntilTaken(["members", "add", "--id", "\(id)", "--name", "gw\(id)"] + addresses + options)
     }
 
-    /// Adds node `id` to the running cluster and starts it; returns when it is what it shall be.
+    /// Adds node `id` to the running cluster, starts it, and waits until it is a voter or, with `--learner`, a learner.
     func join(_ id: Int, _ options: [String] = []) throws {
         let present = running.map(\.id)
         if nodes.count < id { try prepareNode(id) }
@@ -152,7 +152,7 @@ extension TestCluster {
         return isThere == true
     }
 
-    /// Removes node `id` and waits until its process has ended by itself.
+    /// Removes node `id` and waits until its process exits on its own.
     func remove(_ id: Int, _ writes: WriteProbe) throws {
         writes.use(running.filter { $0.id != id }.map(\.admin))
         let (status, output) = try runUntilTaken(["members", "remove", "gw\(id)"])

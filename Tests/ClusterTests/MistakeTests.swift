@@ -5,22 +5,23 @@ import Posix
 import Testing
 import Waiting
 
-/// One thing that an operator gets wrong, and what gwnode has to say to it.
+/// An operator's mistake, with the exit code and error message that gwnode must produce for it.
 private struct Mistake: Sendable, CustomStringConvertible {
     enum Place: Sendable {
-        /// At a node that works, with the files of `Files`.
+        /// The command runs against a healthy node.
         case healthy
-        /// The admin API of a node without a quorum is asked.
+        /// The command runs against a node that has no quorum.
         case withoutQuorum
-        /// As a user who may do nothing.
+        /// The command runs as an unprivileged user.
         case withoutRights
     }
 
     var description: String
-    /// Words in braces stand for what a test run has: `{dir}`, `{admin}`, `{raft}`, `{proxy}`.
+    /// The CLI arguments. Placeholders such as `{dir}`, `{admin}`, `{raft}` and `{proxy}` are replaced with the test
+    /// cluster's values.
     var command: String
     var exits: Int32
-    /// Each has to be in the one line that is printed.
+    /// The strings that the single line of output must contain.
     var says: [String]
     var place = Place.healthy
 
@@ -34,7 +35,7 @@ private struct Mistake: Sendable, CustomStringConvertible {
 }
 
 private let mistakes: [Mistake] = [
-    // The command line: 64.
+    // Usage errors exit with 64.
     Mistake("misspelt command", "statsu", exits: 64, "statsu", "did you mean status?"),
     Mistake("misspelt second word", "config aply x", exits: 64, "config aply", "did you mean config apply?"),
     Mistake("half a command", "members", exits: 64, "members needs a subcommand", "add"),
@@ -60,7 +61,7 @@ private let mistakes: [Mistake] = [
     Mistake("port out of range", "demo --base-port 99999", exits: 64, "99999", "1024 to"),
     Mistake("unknown shell", "completions tcsh", exits: 64, "tcsh", "bash, zsh, fish"),
 
-    // Files: 1.
+    // Errors in files exit with 1.
     Mistake("file missing", "run --config {dir}/none.json5", exits: 1, "none.json5", "No such file", "check the path"),
     Mistake("directory for a file", "validate {dir}", exits: 1, "Is a directory", "name a file"),
     Mistake(
@@ -113,7 +114,7 @@ private let mistakes: [Mistake] = [
         "file unreadable", "validate secret.json5", exits: 1, "secret.json5", "give this user the right",
         at: .withoutRights),
 
-    // Starting a node: 1.
+    // Errors while starting a node exit with 1.
     Mistake("node runs already", "run --config {dir}/gw1.json5", exits: 1, "in use by process", "stop it first"),
     Mistake(
         "port in use", "run --config {dir}/port.json5", exits: 1, "bind {raft}", "Address already in use", "ss -lxtnp"),
@@ -139,7 +140,7 @@ private let mistakes: [Mistake] = [
         "no data to force", "force-new-cluster --config {dir}/new.json5 --yes", exits: 1, "no node data",
         "check dataDirectory"),
 
-    // What the cluster refuses: 1.
+    // Changes that the cluster refuses exit with 1.
     Mistake(
         "older revision", "config apply {dir}/gateway.json5 --if-revision 7", exits: 1, "revision 1, not 7",
         "repeat your change"),
@@ -156,7 +157,7 @@ private let mistakes: [Mistake] = [
     Mistake("nobody to lead", "leader transfer", exits: 1, "no other voter", "add one first"),
     Mistake("key changed meanwhile", "keys put taken x --if-absent", exits: 1, "taken exists", "revision 1"),
 
-    // Nobody there: 3; no quorum: 2.
+    // An unreachable node exits with 3, and a missing quorum with 2.
     Mistake(
         "nobody listens", "status --admin {free}", exits: 3, "{free}: Connection refused", "--admin or GWNODE_ADMIN"),
     Mistake(
@@ -172,7 +173,7 @@ extension ClusterTests {
             let cluster = try TestCluster(nodes: 1)
             try cluster.writeMistakenFiles()
             #expect(try cluster.runUntilTaken(["keys", "put", "taken", "yes"]).status == 0)
-            // Lists three nodes of which no other ever runs.
+            // Node 2 never has a quorum: it lists three peers, and the other two never join it.
             try cluster.prepareNode(2)
             try cluster.prepareNode(3)
             try cluster.writeNodeFile(2, peers: [1, 2, 3])
@@ -190,7 +191,7 @@ extension ClusterTests {
             }
         }
 
-        /// As a started node writes them to the same place.
+        /// A node that starts writes its log to the same output as the error message.
         private func isLogLine(_ line: Substring) -> Bool { line.contains("Z info ") || line.contains("Z warn ") }
     }
 }
@@ -211,7 +212,7 @@ extension TestCluster {
         }
     }
 
-    /// As nobody, where this process may become that; everything else is as for anyone without rights anyway.
+    /// Runs the command as the user `nobody` if the test runs as root. Any other user is unprivileged already.
     private func runWithoutRights(_ arguments: [String]) throws -> (status: Int32, output: String) {
         let script = """
             cd \(directory)
@@ -221,7 +222,8 @@ extension TestCluster {
         return try run(["-c", script, "sh", "\(directory)/public/gwnode"] + arguments, asking: [1], program: "/bin/sh")
     }
 
-    /// Of the node file `node`, in which `admin` stands, and of the gateway file.
+    /// Writes variants of the node file `node` and of the gateway file, each with one invalid option. `admin` is the
+    /// text of the admin setting in `node`.
     private func writeMistakenOptions(_ node: String, _ gateway: String, admin: String) throws {
         func write(_ text: String, _ name: String) throws {
             try text.write(toFile: "\(directory)/\(name)", atomically: false, encoding: .utf8)
@@ -277,7 +279,8 @@ extension TestCluster {
         try FileManager.default.createDirectory(atPath: "\(directory)/data/gw0", withIntermediateDirectories: true)
         try FileManager.default.copyItem(
             atPath: "\(directory)/data/gw1/identity", toPath: "\(directory)/data/gw0/identity")
-        // Where a user without rights gets: the binary, and a node file that wants more.
+        // An unprivileged user can read `public`. It holds the binary and a node file whose data directory that user
+        // cannot create.
         try FileManager.default.createDirectory(atPath: "\(directory)/public", withIntermediateDirectories: true)
         try FileManager.default.copyItem(atPath: TestCluster.binary, toPath: "\(directory)/public/gwnode")
         try write(

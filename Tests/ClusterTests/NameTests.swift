@@ -7,9 +7,9 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Backends that are known by a name, and a name server whose answers change.
+    /// Tests backends that are configured by DNS name, with a DNS server whose records change.
     @Suite struct NameTests {
-        /// Sample backends on addresses of their own, as containers have them.
+        /// Demo backends that each have their own IP address and use the same port, as containers do.
         private final class Containers {
             let port: UInt16
             let addresses: [String]
@@ -92,7 +92,7 @@ extension ClusterTests {
             let outcome = load.stop()
             #expect(outcome.failures.isEmpty, "\(outcome.failures)\n\(cluster.logs())")
 
-            // A leader that never had an answer has what the cluster knew.
+            // A new leader that never got a DNS answer uses the addresses in the replicated state.
             cluster.kill(try cluster.leader())
             let next = cluster.nodes[try cluster.leader() - 1]
             try cluster.waitUntilServing()

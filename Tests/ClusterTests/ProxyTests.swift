@@ -6,7 +6,7 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// `gwnode proxy`, as somebody tries it who has read nothing.
+    /// Tests `gwnode proxy` as a first-time user would run it.
     @Suite struct ProxyTests {
         private final class Trial {
             let directory: String
@@ -30,7 +30,7 @@ extension ClusterTests {
                 try? FileManager.default.removeItem(atPath: directory)
             }
 
-            /// Its temporary files go to the trial's directory, its output into a file there.
+            /// Starts `gwnode` with the fixture's directory as TMPDIR, and appends its output to a file there.
             func start(_ arguments: [String]) throws -> ChildProcess {
                 let output = FileDescriptor(
                     owning: open("\(directory)/output", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600))
@@ -63,7 +63,7 @@ extension ClusterTests {
             let names = try (0..<4).compactMap { _ in try BlockingClient.get(trial.listen).fields["x-backend"] }
             #expect(Set(names) == ["b0", "b1"])
             #expect(eventually { trial.output.contains("Dashboard: http://") ? true : nil } == true)
-            // A client that never closes, as browsers do: ^C does not wait for it.
+            // Ctrl-C must not wait for a client that keeps its connection open, as browsers do.
             let client = try BlockingClient(trial.listen)
             proxy.signal(SIGINT)
             #expect(proxy.wait() == .exited(status: 0), "\(trial.output)")

@@ -4,12 +4,13 @@ import Synchronization
 import Testing
 import Waiting
 
-/// Asks again and again, and notes what a rate limit lets through.
+/// A client that sends requests in a loop and counts how many the rate limit admits and refuses.
 private final class LimitProbe: Sendable {
     struct Counts {
         var admitted = 0
         var refused = 0
-        /// When the first admitted request was answered, and the last refused one sent.
+        /// The time of the first admitted request's response. `lastRefused` is the time at which the last refused
+        /// request was sent.
         var firstAdmitted = Instant.distantFuture
         var lastRefused = Instant.zero
     }
@@ -25,7 +26,8 @@ private final class LimitProbe: Sendable {
         self.thread.withLock { $0 = thread }
     }
 
-    /// After a pause: several times the limit is enough, and leaves processors to the nodes.
+    /// Sleeps for 2 ms, then returns false if the probe is stopping. That rate is still several times the limit, and
+    /// leaves CPU time for the nodes.
     private func goesOn() -> Bool {
         _ = poll(nil, 0, 2)
         return !isStopping.load(ordering: .relaxed)
@@ -58,7 +60,7 @@ private final class LimitProbe: Sendable {
 }
 
 extension ClusterTests {
-    /// One count for all nodes, whichever the clients ask.
+    /// Tests that a rate limit has one count for the whole cluster, whichever nodes the clients use.
     @Suite struct RateLimitTests {
         private static let (perSecond, burst) = (200.0, 200.0)
 
@@ -74,14 +76,15 @@ extension ClusterTests {
             return cluster
         }
 
-        /// Several at the virtual address, one at each node's own.
+        /// Starts two probes on the virtual address and one on each node's own address.
         private func probes(_ cluster: TestCluster) throws -> [LimitProbe] {
             try [cluster.virtualAddress, cluster.virtualAddress].map(LimitProbe.init)
                 + cluster.nodes.map { try LimitProbe($0.proxy) }
         }
 
-        /// Lets clients ask while `event` happens to the cluster, and compares what they got with the limit.
-        /// - Parameter more: the seconds of which requests may come again.
+        /// Runs `event` under load, and compares the number of admitted requests with the limit.
+        ///
+        /// - Parameter slackSeconds: How many seconds' worth of requests may be admitted a second time.
         private func measure(_ name: String, _ cluster: TestCluster, more: Double, _ event: () throws -> Void) throws {
             let begin = Instant.now()
             let probes = try probes(cluster)
@@ -101,7 +104,7 @@ extension ClusterTests {
             let usedUp = counts.map(\.lastRefused).max()! - counts.map(\.firstAdmitted).min()!
             let least = Self.burst + usedUp.seconds * Self.perSecond
             print("rate limit, \(name): \(admitted) admitted, of \(least) to \(most)")
-            // Where threads wait for a processor, counts are told a little late.
+            // When threads wait for a CPU, nodes exchange their counts slightly late.
             #expect(admitted <= most + (more + 0.1) * Self.perSecond + 1, "\(counts)\n\(cluster.logs())")
             #expect(admitted >= least * 0.97, "\(counts)\n\(cluster.logs())")
         }

@@ -5,7 +5,7 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// The days on which more than one node is lost.
+    /// Tests disaster recovery after the loss of more than one node.
     @Suite struct RecoveryTests {
         @Test func aClusterComesBackFromItsSnapshotAndKeepsOldNodesOut() throws {
             let cluster = try TestCluster()
@@ -22,7 +22,7 @@ extension ClusterTests {
             let first = try cluster.restore(1, from: file)
             try #require(first.status == 0, "\(first.output)")
             let token = try #require(first.output.split(separator: " ").drop { $0 != "--token" }.dropFirst().first)
-            // One that is restored by itself belongs to no other.
+            // A node that is restored without the token belongs to a different incarnation than the others.
             #expect(try cluster.restore(3, from: file).status == 0)
             #expect(try cluster.restore(2, from: file, ["--token", String(token)]).status == 0)
             for id in 1...3 { try cluster.start(id) }
@@ -32,7 +32,7 @@ extension ClusterTests {
             #expect(try cluster.runUntilTaken(["config", "show"]).output.contains("// saved"))
             #expect(try cluster.runUntilTaken(["keys", "get", "flags/checkout"]).output.contains("on"))
 
-            // Nor does one that comes back as it was.
+            // A node that returns with its data from before the restore is rejected too.
             cluster.kill(3)
             try cluster.moveData(of: 3, to: "alone3")
             try cluster.moveData(from: "old3", of: 3)
@@ -72,10 +72,10 @@ extension ClusterTests {
             #expect(cluster.memberIDs() == [1, 4, 5])
             try cluster.waitUntilLevel()
 
-            // One of the lost nodes comes back: it is told, and stops.
+            // A lost node that returns learns that it was removed, and exits.
             try cluster.start(2)
             #expect(cluster.waitForEnd(of: 2) == .exited(status: 4), "\(cluster.logs())")
-            // The new members have their incarnation for good.
+            // The new members have persisted the cluster's incarnation, so they can restart.
             for id in [1, 4, 5] { cluster.kill(id) }
             for id in [1, 4, 5] { try cluster.start(id) }
             try cluster.waitUntilServing()

@@ -5,7 +5,8 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct RegistrationTests {
-        /// Asks any node that runs; nil when none takes it now.
+        /// Registers a backend through any running node. Returns the response body, or nil if no node accepts the
+        /// request.
         private func register(_ cluster: TestCluster, _ address: SocketAddress, as id: String = "web-7") -> String? {
             for node in cluster.nodes where node.process != nil {
                 guard var client = try? BlockingClient(node.admin) else { continue }
@@ -17,7 +18,7 @@ extension ClusterTests {
             return nil
         }
 
-        /// Nil when the node does not say.
+        /// Returns whether the node's status lists the backend, or nil if the node does not respond.
         private func isListed(_ cluster: TestCluster, by node: Int, _ address: SocketAddress) -> Bool? {
             cluster.status(of: node)?.upstreams[0].backends.contains { $0.address == "\(address)" }
         }
@@ -29,7 +30,7 @@ extension ClusterTests {
             try #require(removed == 0, "\(output)")
             let first = eventually { register(cluster, address) }
             try #require(first?.contains("\"renewed\" : false") == true, "\(cluster.logs())")
-            // Renewed on the way: the waiting may take longer than its time.
+            // Keep renewing, because the wait may be longer than the registration's TTL.
             func eventuallyRenewed(_ condition: () -> Bool) -> Bool? {
                 eventually(every: 100) {
                     _ = register(cluster, address)
@@ -40,7 +41,8 @@ extension ClusterTests {
             let own = cluster.nodes[0].proxy
             #expect(eventuallyRenewed { (try? BlockingClient.get(own))?.fields["x-backend"] == "b2" } == true)
 
-            // One of the same time that is not renewed: when it goes, what the new leader granted anew is over.
+            // Add a registration with the same TTL that is never renewed. Its expiry shows that the fresh TTL granted
+            // by the new leader has run out.
             let silent = SocketAddress("127.0.0.1:1")!
             let isKnown = eventuallyRenewed {
                 register(cluster, silent, as: "silent") != nil

@@ -3,8 +3,8 @@ import Synchronization
 import Testing
 
 extension ClusterTests {
-    /// One sick backend beside two that are well, and three that refuse everything. All bounds are counts: how long
-    /// something takes says more of the machine than of the gateway.
+    /// Tests one faulty backend next to two healthy ones, and three backends that all return 503. All bounds are
+    /// counts, because durations say more about the machine than about the gateway.
     @Suite struct ResilienceTests {
         private static let clients = 4
         private static let requestsPerClient = 100
@@ -24,12 +24,12 @@ extension ClusterTests {
             let answers = try cluster.load(clients: Self.clients, requests: Self.requestsPerClient)
             let wrong = answers.filter { $0 != "b1" && $0 != "b2" }
             #expect(wrong.isEmpty, "answered by the others: \(wrong.prefix(3))\n\(cluster.logs())")
-            // Five failures in a row eject it, and each client may have had one more on its way.
+            // Five consecutive failures eject the backend, and each client may have had one more request in flight.
             let met = try #require(cluster.metric("gwnode_backend_requests_total", of: sick.address))
             #expect(met >= 1 && met <= 5 + Self.clients, "\(met) of \(answers.count) requests met it")
             #expect(sick.requests <= met)
             let reason = try #require(cluster.status()?.backend("\(sick.address)", in: "app")?.reason)
-            // Two workers' failures may have come at one time.
+            // Two workers may have recorded their failures at the same time.
             let isEjected = reason.hasPrefix("ejected: ") && reason.contains(" consecutive failures, the last: ")
             #expect(isEjected || reason.hasPrefix("avoided for a moment: "), "\(reason)")
         }
@@ -54,7 +54,7 @@ extension ClusterTests {
 }
 
 extension TestCluster {
-    /// Serves `/` by this one upstream, called `app`.
+    /// Applies a configuration that routes `/` to this upstream, which must be named `app`.
     fileprivate func serve(_ upstream: String) throws {
         try putInForce(
             """
@@ -67,7 +67,8 @@ extension TestCluster {
             """)
     }
 
-    /// What `clients` clients at a time got, each for that many requests: the name of the backend, or what went wrong.
+    /// Sends `requests` requests from each of `clients` concurrent clients. Returns the backend's name or the error for
+    /// each request.
     fileprivate func load(clients: Int, requests: Int) throws -> [String] {
         let address = nodes[0].proxy
         let answers = Answers()

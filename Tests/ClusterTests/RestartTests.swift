@@ -4,9 +4,9 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// A node that restarts serves no older state than before, with or without a quorum.
+    /// Tests that a restarted node never serves older state than it did before, with or without a quorum.
     @Suite struct RestartTests {
-        /// A data directory that an earlier release used last has no commit index.
+        /// A data directory that was last used by an earlier release has no commit index.
         @Test(arguments: [true, false]) func aRevokedKeyStaysRevokedWithoutAQuorum(hasCommitIndex: Bool) throws {
             let cluster = try TestCluster()
             func run(_ words: String...) throws -> String {

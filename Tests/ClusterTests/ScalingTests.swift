@@ -6,7 +6,7 @@ import Waiting
 
 extension ClusterTests {
     @Suite struct ScalingTests {
-        /// What the hook wrote: a line for each time it was run.
+        /// Returns the arguments of each run of the hook, one line per run.
         private func calls(_ cluster: TestCluster) -> [String] {
             let text = try? String(contentsOfFile: "\(cluster.directory)/calls", encoding: .utf8)
             return text?.split(separator: "\n").map(String.init) ?? []
@@ -18,7 +18,8 @@ extension ClusterTests {
             return response?.status == 200 ? response?.body : nil
         }
 
-        /// Load goes up, the leader's hook is run once, the leader is killed: the next one knows of both.
+        /// The leader decides to scale up, runs the hook once, and is killed. The next leader must know both the
+        /// decision and that the hook ran.
         @Test func theHookIsRunOnceForADecisionAlsoWhenTheLeaderDies() throws {
             let cluster = try TestCluster()
             let hook = "\(cluster.directory)/hook"
@@ -38,7 +39,7 @@ extension ClusterTests {
             try #require(file.contains(policy))
             try cluster.putInForce(file)
 
-            // Three backends without any load are fewer than the minimum.
+            // Even without load, three backends are fewer than the minimum of five.
             #expect(eventually { calls(cluster).isEmpty ? nil : true } == true, "\(cluster.logs())")
             for node in 1...3 {
                 let agreed = eventually {
@@ -54,7 +55,7 @@ extension ClusterTests {
             let leader = try cluster.leader()
             cluster.kill(leader)
             let next = try #require(eventually { cluster.status()?.leader.flatMap { $0 == leader ? nil : $0 } })
-            // Longer than a new leader waits for news of a hook whose end it does not know.
+            // Wait longer than a new leader would wait for the result of a hook that may still be running.
             let begin = Instant.now()
             let isPatient = eventually(within: .seconds(30), every: 200) {
                 Instant.now() - begin > .seconds(8) ? true : nil

@@ -8,9 +8,10 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// TLS to backends that are OpenSSL's own servers.
+    /// Tests TLS to backends, with `openssl s_server` as the backend.
     @Suite struct SecureBackendsTests {
-        /// One `openssl s_server`, which answers a GET of `/page` with that file: a whole response.
+        /// An `openssl s_server` process. It responds to `GET /page` with the file `page`, which holds a complete HTTP
+        /// response.
         private final class Server {
             let port: UInt16
             private let process: ChildProcess
@@ -45,7 +46,7 @@ extension ClusterTests {
             }
         }
 
-        /// Certificates in the cluster's directory.
+        /// A test CA that writes certificates and keys into the cluster's directory.
         private struct Secrets {
             let directory: String
             let authority: CertificateAuthority
@@ -91,7 +92,8 @@ extension ClusterTests {
                 """
         }
 
-        /// Workers hear of a backend's recovery a moment after the status.
+        /// Fetches `/page`, with retries, because workers learn of a backend's recovery slightly after the status shows
+        /// it.
         private static func page(of cluster: TestCluster) -> String? {
             eventually {
                 let answer = try? BlockingClient.get(cluster.nodes[0].proxy, "/page")
@@ -164,7 +166,7 @@ extension ClusterTests {
                 let (status, output) = try cluster.apply(text: text)
                 #expect(status == 1 && output.contains(said) && output.contains("upstreams[0].tls: "), "\(output)")
             }
-            // Trusting the wrong authority at first, then, by the same name of the file, the right one.
+            // Trust the wrong CA first, then replace the file's contents with the right one.
             let trusted = "\(cluster.directory)/trusted.crt"
             try replaceFile(trusted, with: other.authority.certificate.text)
             let (applied, said) = try cluster.apply(
@@ -177,7 +179,7 @@ extension ClusterTests {
             try replaceFile(trusted, with: secrets.authority.certificate.text)
             #expect(eventually { reason() == "status 200" ? true : nil } == true, "\(cluster.logs())")
             #expect(Self.page(of: cluster) == "ok", "\(cluster.logs())")
-            // A file that is gone leaves in force what there was, and the node says so.
+            // If the file is deleted, the loaded CA stays in use and the node reports a problem.
             unlink(trusted)
             let problem = eventually { cluster.status()?.nodes[0].problems.first }
             #expect(problem?.contains("cannot use ") == true, "\(problem ?? cluster.logs())")

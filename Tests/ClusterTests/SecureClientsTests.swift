@@ -6,9 +6,9 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Clients of the kind that operators have: OpenSSL's own.
+    /// Tests TLS listeners with a real client, `openssl s_client`.
     @Suite struct SecureClientsTests {
-        /// A cluster whose nodes serve HTTPS, and the port of that.
+        /// Starts a cluster that serves HTTPS, and returns it with the HTTPS port.
         private func cluster() throws -> (TestCluster, port: UInt16) {
             let cluster = try TestCluster()
             let ports = (0..<4).map { _ in freePort() }
@@ -28,7 +28,7 @@ extension ClusterTests {
             let (applied, said) = try cluster.runUntilTaken(["config", "apply", file])
             try #require(applied == 0, "\(said)")
             for id in 1...3 {
-                // The thread that logs this reads the certificate before it answers for a quorum again.
+                // The thread that logs the revision loads the certificate before it reports a quorum again.
                 let isRead = eventually { () -> Bool? in
                     guard cluster.log(of: id).contains("revision 2 by") else { return nil }
                     return cluster.status(of: id)?.quorum == true ? true : nil
@@ -42,7 +42,7 @@ extension ClusterTests {
             try cluster.run(["-c", script], program: "/bin/sh")
         }
 
-        /// What `openssl s_client` says of a connection to the virtual address on which it makes one request.
+        /// Sends one request to the virtual address with `openssl s_client`, and returns the client's output.
         private func connect(_ cluster: TestCluster, port: UInt16, _ options: String) throws -> String {
             try shell(
                 cluster,
@@ -63,7 +63,7 @@ extension ClusterTests {
                 return said?.contains("HTTP/1.1 200 OK") == true ? said : nil
             }
             #expect(first?.contains("Verify return code: 0 (ok)") == true, "\(first ?? cluster.logs())")
-            // The nodes have a key of the cluster a moment after the configuration.
+            // The nodes get the cluster's session ticket key shortly after the configuration.
             for id in 1...3 {
                 let hasKey = eventually { cluster.log(of: id).contains("rotated the session ticket key") ? true : nil }
                 #expect(hasKey == true, "\(cluster.logs())")
@@ -99,7 +99,7 @@ extension ClusterTests {
                 }
             }
             #expect(cluster.status()?.revision == before)
-            // Files that are gone later leave in force what there was, until the node is started again.
+            // If a file is deleted later, the loaded certificate stays in use until the node restarts.
             unlink("\(cluster.directory)/shop.key")
             for (id, consequence) in [
                 (1, "the previous one stays in use"), (2, "this node does not serve this listener"),

@@ -2,7 +2,8 @@ import Posix
 import Testing
 
 extension ClusterTests {
-    /// Neither a client nor a backend speaks in another one's name. The nodes have both engines.
+    /// Tests that a client cannot spoof another's identity, and that a backend cannot respond to another request. The
+    /// nodes cover both I/O engines.
     @Suite(SharedCluster()) struct SeparationTests {
         private func cluster(before backend: ScriptedBackend) throws -> TestCluster {
             let cluster = try SharedCluster.get()

@@ -5,7 +5,7 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Virtual addresses that are spread over the nodes.
+    /// Tests virtual addresses that are spread over the nodes.
     @Suite struct SpreadTests {
         @Test func eachNodeHoldsOneAndOthersTakeThoseOfADeadOne() throws {
             let cluster = try TestCluster()
@@ -61,7 +61,8 @@ extension ClusterTests {
             try waitUntilHeld(cluster, addresses, by: others)
             #expect(try BlockingClient.get(node.admin, "/readyz").status == 503)
             #expect(try BlockingClient.get(node.admin, "/v1/status?stale").body.contains("not in effect on this node"))
-            // The key-value store does not wait for the disk. The route does, or a restart could take it back.
+            // A key-value change is visible without waiting for the disk. A route change must wait, because a restart
+            // could otherwise revert it.
             #expect(try BlockingClient.get(node.admin, "/v1/keys/color?stale").body == "red")
             #expect(try BlockingClient.get(node.proxy, "/new").status == 200)
 
@@ -69,7 +70,7 @@ extension ClusterTests {
             try cluster.waitUntilAllWorkersAnswer("/new") { $0.status == 403 }
         }
 
-        /// Builds a library in which `fdatasync` waits while a file exists.
+        /// Builds a library for LD_PRELOAD whose `fdatasync` blocks while the file at `path` exists.
         private func libraryThatHangs(while path: String) throws -> String {
             let source = """
                 #include <sys/syscall.h>
@@ -106,14 +107,14 @@ extension ClusterTests {
             try #require(applied.status == 0, "\(applied.output)")
         }
 
-        /// Each of `nodes` holds one, and serves it.
+        /// Waits until each of `nodes` holds one address and serves it.
         private func waitUntilBalanced(_ cluster: TestCluster, _ addresses: [IPAddress], over nodes: Set<Int>) throws {
             let isBalanced = eventually(every: 50) { Set(holders(cluster).compactMap(\.self)) == nodes ? true : nil }
             try #require(isBalanced == true, "\(holders(cluster))\n\(cluster.logs())")
             try checkServed(cluster, addresses)
         }
 
-        /// Some of `nodes` hold all.
+        /// Waits until every address is held and served by one of `nodes`.
         private func waitUntilHeld(_ cluster: TestCluster, _ addresses: [IPAddress], by nodes: Set<Int>) throws {
             let isHeld = eventually { () -> Bool? in
                 let found = holders(cluster)

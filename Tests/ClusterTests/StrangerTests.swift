@@ -8,9 +8,9 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Who has shown no certificate and no token, or is another user of the machine, takes nobody's place.
+    /// Tests that unauthenticated clients and other local users cannot lock out nodes or operators.
     @Suite struct StrangerTests {
-        /// Connections that say `greeting` and nothing more.
+        /// A set of 256 connections that send `initialBytes` and then stay silent.
         private final class Crowd {
             private var sockets: [Int32] = []
 

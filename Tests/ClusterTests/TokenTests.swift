@@ -6,7 +6,8 @@ import Synchronization
 import Testing
 import Waiting
 
-/// Asks with tokens again and again: good ones have to be accepted, forged ones not.
+/// A client that sends requests with JWTs in a loop. It expects valid tokens to be accepted and forged ones to be
+/// refused.
 private final class TokenProbe: Sendable {
     private let state = Mutex((good: 0, forged: 0, wrong: [String](), isStopping: false))
     private let thread = Mutex<Posix.Thread?>(nil)
@@ -45,7 +46,7 @@ private final class TokenProbe: Sendable {
 }
 
 extension ClusterTests {
-    /// The cluster has one set of keys of each issuer.
+    /// Tests JWT authentication, for which the cluster shares one key set per issuer.
     @Suite struct TokenTests {
         private func cluster(_ issuer: TestKeyServer) throws -> TestCluster {
             let cluster = try TestCluster()
@@ -70,7 +71,7 @@ extension ClusterTests {
             } ?? false
         }
 
-        /// Whether the cluster has agreed on keys.
+        /// Waits until the issuer's keys are in the replicated state. Returns false on timeout.
         private func hasKeys(_ cluster: TestCluster) -> Bool {
             eventually {
                 let path = "\(cluster.directory)/keys-\(UInt32.random(in: 0 ... .max)).backup"
@@ -92,7 +93,7 @@ extension ClusterTests {
             for _ in 0..<4 {
                 let asked = issuer.requests.count
                 try issuer.rotate()
-                // Of the tokens that count from here on, one at most has the former key.
+                // From here on, each probe counts at most one token that was signed with the previous key.
                 let good = probes.map(\.good)
                 let isServed = eventually {
                     issuer.requests.count > asked && zip(probes, good).allSatisfy { $0.good > $1 + 8 } ? true : nil
@@ -120,7 +121,7 @@ extension ClusterTests {
             try cluster.start(node)
             try cluster.waitUntilInForce()
             #expect(answers(cluster.nodes[node - 1].proxy, token, 200), "\(cluster.logs())")
-            // All of them have to find the keys in the log.
+            // After a restart of all nodes, the keys can come only from the Raft log.
             for node in 1...3 { cluster.kill(node) }
             for node in 1...3 { try cluster.start(node) }
             try cluster.waitUntilInForce()

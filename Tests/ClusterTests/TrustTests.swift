@@ -6,7 +6,7 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// What the program must not believe, tried with OpenSSL's own client.
+    /// Tests input that the program must not trust. The TLS tests use `openssl s_client`.
     @Suite(SharedCluster()) struct TrustTests {
         @discardableResult
         private func shell(_ cluster: TestCluster, _ script: String) throws -> String {
@@ -15,7 +15,8 @@ extension ClusterTests {
 
         private static let newKey = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 
-        /// Two listeners whose names begin alike, for clients of the same authority.
+        /// Adds two listeners that trust the same client CA and whose names share a long prefix, and returns their
+        /// ports.
         private func listen(_ cluster: TestCluster) throws -> (optional: UInt16, required: UInt16) {
             let (folder, ports) = (cluster.directory, [freePort(), freePort()])
             try shell(
@@ -40,7 +41,7 @@ extension ClusterTests {
             return (ports[0], ports[1])
         }
 
-        /// - Returns: the options with which a client shows it.
+        /// Issues a client certificate, and returns the `s_client` options that present it.
         private func certify(_ cluster: TestCluster, _ subject: String, seconds: Int = 86_400) throws -> String {
             let said = try shell(
                 cluster,
@@ -66,7 +67,8 @@ extension ClusterTests {
             try ask(cluster, port, options).contains("HTTP/1.1 200 OK")
         }
 
-        /// Has a session in the file `session` that was resumed once. Keys of tickets change after a new configuration.
+        /// Saves a TLS session in the file `session` and checks that it can be resumed. Retries, because the ticket
+        /// keys change after a configuration change.
         private func beginSession(
             _ cluster: TestCluster, _ port: UInt16, version: String = "", _ options: () throws -> String = { "" }
         ) throws {

@@ -5,7 +5,8 @@ import Raft
 import Testing
 
 extension ClusterTests {
-    /// What a newer program wrote, or a disk has changed: skipped, it would leave this node with another state.
+    /// Tests log entries that a newer version wrote or that the disk corrupted. A node that skipped one would diverge
+    /// from the others.
     @Suite struct UnreadableEntryTests {
         @Test func itStopsItsNodeWhileTheOthersGoOn() throws {
             let cluster = try TestCluster()
@@ -24,7 +25,8 @@ extension ClusterTests {
             try cluster.waitUntilServing()
         }
 
-        /// Releases before 0.2.0 committed such an entry, and then stopped at every start.
+        /// Releases before 0.2.0 could commit an entry that exceeds the limits of its format, and then exited at every
+        /// start.
         @Test func oneBeyondTheLimitsOfItsFormatLosesNothingElse() throws {
             let cluster = try TestCluster(nodes: 1, backends: 1)
             try #require(try cluster.runUntilTaken(["keys", "put", "before", "one"]).status == 0)
@@ -43,7 +45,8 @@ extension ClusterTests {
             #expect(cluster.log(of: 1).contains("has no effect on any node: upstream name of more than 256 bytes"))
         }
 
-        /// The entries get the term of the last one, so that the leader takes them for its own.
+        /// Appends commands to the log of a stopped node. The entries get the term of the last entry, so that the
+        /// leader treats them as its own.
         private func append(_ commands: [[UInt8]], to node: Int, of cluster: TestCluster) throws {
             var recovered = NodeStorage<FileSystem>.Recovered()
             var storage = try cluster.storage(of: node, into: &recovered)

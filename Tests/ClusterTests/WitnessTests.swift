@@ -4,7 +4,7 @@ import Testing
 import Waiting
 
 extension ClusterTests {
-    /// Nodes with the provider `none` in a cluster that has a virtual address.
+    /// Tests witnesses: nodes with the provider `none` in a cluster that has a virtual address.
     @Suite struct WitnessTests {
         private func restart(_ id: Int, asWitnessOf cluster: TestCluster) throws {
             cluster.kill(id, signal: SIGTERM)

@@ -1,11 +1,12 @@
 import Posix
 
-/// Forwards messages for another parser to read: one message a line in, one outcome a line out, bytes in hexadecimal.
+/// Forwards HTTP messages so that another parser can read them. Reads one message per line and prints one outcome per
+/// line, with bytes in hexadecimal.
 ///
 ///     request HEX          ->  refused FAULT | incomplete | forwarded HEX COMPLETE BODY
 ///     response METHOD HEX  ->  the same
 ///
-/// `COMPLETE` is yes when the body is there to its end; `BODY` is its data, `-` for none.
+/// `COMPLETE` is yes if the body is complete. `BODY` is the body's data, or `-` if it is empty.
 @main
 enum Forward {
     static func main() {
@@ -61,7 +62,7 @@ enum Forward {
         }
     }
 
-    /// The head and the body, framed anew where it is chunked.
+    /// Formats the outcome for a forwarded head and its body. A chunked body is re-chunked.
     private static func outcome(
         _ head: [UInt8], _ bytes: Bytes, from start: Int, _ framing: BodyFraming, as outgoing: BodyFraming
     ) -> String {
@@ -92,7 +93,7 @@ enum Forward {
     }
 }
 
-/// Bytes in memory of their own.
+/// A byte buffer that owns its memory.
 private final class Bytes {
     let buffer: UnsafeMutableRawBufferPointer
 

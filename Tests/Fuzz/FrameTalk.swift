@@ -1,8 +1,9 @@
 import Posix
 
-/// One end of a connection of HTTP/2 that hears the input of a fuzz target. What it says is read by another decoder.
+/// One end of an HTTP/2 connection that receives a fuzz target's input. A separate HPACK decoder validates its output.
 struct FrameTalk: ~Copyable {
-    /// For all inputs, as for all connections of a worker. Fresh memory would take most of the time.
+    /// The stream store is shared by all inputs, as it is by all connections of a worker. Allocating one per input
+    /// would dominate the run time.
     nonisolated(unsafe) private static let common = {
         let store = UnsafeMutablePointer<StreamStore>.allocate(capacity: 1)
         store.initialize(to: StreamStore(capacity: 1, memory: MemoryLimits()))
@@ -26,7 +27,8 @@ struct FrameTalk: ~Copyable {
         }
     }
 
-    /// Takes `input` in pieces, whose size the first byte says; `take` gets each stream that has news.
+    /// Feeds `input` in pieces whose size is derived from its first byte. Calls `take` for each stream that becomes
+    /// ready.
     mutating func receive(_ input: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>) -> Void) {
         Input.withCopy(UnsafeRawBufferPointer(rebasing: input.dropFirst())) { copy in
             let step = max(1, Int(input[0]) * input.count / 256)
@@ -61,7 +63,8 @@ struct FrameTalk: ~Copyable {
         if carrier.pointee.fault != nil { carrier.pointee.isSpeaking = false }
     }
 
-    /// Whole frames of a right length, and heads that can be decompressed.
+    /// Checks that the output consists of complete frames with valid lengths, and that its field blocks can be
+    /// decompressed.
     private mutating func checkFrames(_ output: UnsafeRawBufferPointer) {
         var position = 0
         while position < output.count {

@@ -1,7 +1,8 @@
 import Posix
 
-/// Frames of a backend that has four requests. What comes out of a stream is interim heads and one final one to the parser of HTTP/1.1,
-/// with nothing behind it, and its framing is what the stream is decoded by.
+/// Fuzzes the HTTP/2 frames of a backend that has four requests in flight. Each stream must translate to HTTP/1.1
+/// interim heads and one final head with no trailing bytes, and the head's framing must match the framing of the
+/// stream.
 func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: false)

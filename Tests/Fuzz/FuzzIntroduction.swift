@@ -1,7 +1,7 @@
 import Posix
 
-/// A PROXY header: every beginning of it says `incomplete` or what the whole says, and what is read can be written and
-/// read again.
+/// Fuzzes a PROXY header. Every prefix must parse as `incomplete` or like the full input, and a parsed header must
+/// survive being written and parsed again.
 func fuzzIntroduction(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     Input.withCopy(UnsafeRawBufferPointer(start: data, count: size)) { copy in
         let whole = UnsafeRawBufferPointer(copy)

@@ -1,7 +1,7 @@
 import Posix
 
-/// The records of a name server's answer, behind three bytes that say how many there are; and the same bytes as resolv.conf and
-/// hosts. Whatever is found can be asked for or connected to.
+/// Fuzzes the records of a DNS response, whose record counts are the first three input bytes. The input is also parsed
+/// as resolv.conf and as a hosts file. Every result must be a usable query target or address.
 func fuzzNames(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     check(!NameServers(parsing: bytes).servers.isEmpty, "nobody to ask")

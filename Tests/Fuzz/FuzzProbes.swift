@@ -1,4 +1,5 @@
-/// Frames of a backend to a health check. How they are cut into pieces changes nothing of the result.
+/// Fuzzes the HTTP/2 frames that a backend sends to a health check. The result must not depend on how the bytes are
+/// split.
 func fuzzProbes(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     let frames = Array(UnsafeBufferPointer(start: data + 1, count: size - 1))

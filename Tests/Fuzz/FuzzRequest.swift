@@ -1,6 +1,7 @@
 import Posix
 
-/// A request: parsed whole and in pieces with the same outcome, forwarded, and what is forwarded parsed again.
+/// Fuzzes a request. Parsing it at once and in pieces must give the same outcome, and the forwarded head must parse
+/// again.
 func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let input = UnsafeRawBufferPointer(start: data, count: size)
     Input.withCopy(input) { whole in
@@ -19,7 +20,7 @@ func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     return 0
 }
 
-/// No backend finds anything to resolve in it.
+/// Checks that the path has no dot segments left that a backend could resolve.
 private func checkNormal(_ path: UnsafeRawBufferPointer) {
     for segment in path.split(separator: .slash) {
         check(!segment.elementsEqual([.period]) && !segment.elementsEqual([.period, .period]), "a dot segment is left")

@@ -1,6 +1,7 @@
 import Posix
 
-/// A response: the first byte picks the method it answers. Parsed whole and in pieces, forwarded, parsed again.
+/// Fuzzes a response; the first input byte selects the request method. Parsing it at once and in pieces must give the
+/// same outcome, and the forwarded head must parse again.
 func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 0 else { return 0 }
     let method = HTTPMethod.allCases[Int(data[0]) % HTTPMethod.allCases.count]

@@ -1,7 +1,7 @@
 import Posix
 
-/// Frames of a client of HTTP/2. Each request that comes out is one request to the parser of HTTP/1.1 and nothing more, or none at
-/// all; all of it is answered, and what is answered can be sent.
+/// Fuzzes the frames of an HTTP/2 client. Each stream must translate to at most one HTTP/1.1 request with no trailing
+/// bytes. Every request gets a response, which must be encodable.
 func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: true)
@@ -15,7 +15,7 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
         store.pointee.pool.giveBack(&channel.pointee.data)
         channel.pointee.flags.insert(.wantsReceive)
-        // Every other request is read to its end before it is answered.
+        // Every second stream is read to its end before it gets a response.
         let isDue = channel.pointee.id & 2 != 0 || channel.pointee.flags.contains(.inputEnded)
         if isDue, !channel.pointee.flags.contains(.outputEnded) { answer(channel, store) }
     }

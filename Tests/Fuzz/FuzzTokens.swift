@@ -1,4 +1,5 @@
-/// A bearer token of a stranger: the input as it is, and once more as header and claims, which the first byte parts.
+/// Fuzzes an untrusted bearer token. The input is parsed as it is, and again as a JWT header and claims that are split
+/// at the offset in the first byte.
 func fuzzTokens(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
     read(bytes)

@@ -1,6 +1,8 @@
-/// What the fuzz targets share. They are compiled into one module with `Sources/Gateway/HTTP`; see `run`.
+/// Helpers that the fuzz targets share. The targets are compiled into one module with `Sources/Gateway/HTTP`; see
+/// `run`.
 enum Input {
-    /// Lends a copy of exactly the size of the input, so that the address sanitizer sees every step beyond it.
+    /// Calls `body` with a copy of exactly the input's size, so that the address sanitizer detects every out-of-bounds
+    /// access.
     static func withCopy(_ input: UnsafeRawBufferPointer, _ body: (UnsafeMutableRawBufferPointer) -> Void) {
         let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: input.count, alignment: 1)
         defer { copy.deallocate() }
@@ -8,7 +10,7 @@ enum Input {
         body(copy)
     }
 
-    /// Parses as the bytes would come in, cut at places that follow from the input itself.
+    /// Parses the message incrementally, as if it arrived in pieces. The split points are derived from its length.
     static func inPieces<Head>(
         _ message: UnsafeMutableRawBufferPointer,
         _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParse<Head>
@@ -26,7 +28,7 @@ enum Input {
     }
 }
 
-/// Sizes of pieces, a few hundred at most for any input.
+/// Generates pseudo-random piece sizes that split any input into at most a few hundred pieces.
 struct Cuts {
     private let largest: Int
     private var state: UInt32
@@ -46,7 +48,7 @@ func check(_ holds: Bool, _ failure: @autoclosure () -> String) {
     if !holds { fatalError(failure()) }
 }
 
-/// Decodes `bytes` as a body, whole and in pieces.
+/// Checks that decoding `bytes` as a body gives the same result at once and in pieces.
 func checkBody(
     _ bytes: UnsafeMutableRawBufferPointer, _ framing: BodyFraming, from sender: BodySender = .client
 ) {
@@ -76,7 +78,7 @@ private struct DecodedBody {
     var isComplete = false
     var fault: HTTPFault?
 
-    /// Decodes one piece; returns how much of it belonged to the body.
+    /// Decodes one piece and returns how many of its bytes belonged to the body.
     mutating func take(_ piece: UnsafeMutableRawBufferPointer, _ decoder: inout BodyDecoder) -> Int {
         do throws(HTTPFault) {
             let progress = try decoder.decode(piece)
@@ -91,7 +93,8 @@ private struct DecodedBody {
     }
 }
 
-// For all inputs, as a worker has them for all messages: fresh megabytes would take most of the time.
+// These buffers are shared by all inputs, as a worker shares them among messages. Allocating megabytes per input would
+// dominate the run time.
 nonisolated(unsafe) let fields = FieldTable()
 nonisolated(unsafe) let otherFields = FieldTable()
 nonisolated(unsafe) let headBuffer = UnsafeMutableRawBufferPointer.allocate(

@@ -1,13 +1,14 @@
-/// A classic bug, as a change of the source of core or storage. `mutated` says `MUTANT` where the bug is to be switched on.
+/// A classic bug, expressed as a source change to the Raft core, its storage or address spreading. In `mutated`,
+/// `MUTANT` stands for the condition that enables the bug.
 struct Mutant {
     var name: String
-    /// Where it was seen, or which rule it breaks.
+    /// The place where the bug was seen, or the rule that it breaks.
     var source: String
-    /// In Sources/Raft or Sources/VirtualIP, in any of their folders.
+    /// The name of a file in any folder of Sources/Raft or Sources/VirtualIP.
     var file: String
     var original: String
     var mutated: String
-    /// Where the hunt begins: for a bug that takes seconds to find, a seed that found it. Should that not find it any more,
-    /// the following ones have to.
+    /// The first seed to try. For a bug that takes seconds to find, this is a seed that has found it. If that seed
+    /// stops finding the bug, one of the following seeds must.
     var firstSeed: UInt64 = 1
 }

@@ -1,4 +1,4 @@
-/// Bugs that could let two nodes hold one address where addresses are spread.
+/// Bugs that could let two nodes hold the same address when addresses are spread.
 let spreadMutants = lendingMutants + inheritanceMutants + longGrantMutants
 
 private let lendingMutants = [

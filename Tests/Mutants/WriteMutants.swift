@@ -1,9 +1,10 @@
 import Glibc
 import Posix
 
-/// Writes a package of its own in which core, storage and the spreading of addresses have all the bugs of the tables, each
-/// behind a switch:
-/// `write-mutants PROJECT OUTPUT`. The switches exist in that copy only, so no build of the project can have them.
+/// Generates a separate package in which the Raft core, its storage and address spreading contain every mutant, each
+/// behind a runtime switch. The switches exist only in that copy, so no build of the project can contain them.
+///
+/// Usage: `write-mutants PROJECT OUTPUT`.
 @main
 enum WriteMutants {
     private static let sourceLimit = 1 << 20
@@ -40,7 +41,7 @@ enum WriteMutants {
         try write(manifest, to: output + "/Package.swift")
     }
 
-    /// The sources of one folder, or some of them, with the bugs of the tables in them.
+    /// Copies the Swift files of a folder, or only `fileNames`, and inserts their mutants.
     private static func copy(_ source: String, to target: String, only some: Set<String>? = nil) throws {
         guard let folder = opendir(source) else { throw SystemError("opendir") }
         defer { closedir(folder) }
@@ -57,7 +58,7 @@ enum WriteMutants {
         }
     }
 
-    /// A mutant whose place is gone or not the only one has to be brought up to date.
+    /// Inserts one mutant. Exits unless its original text occurs exactly once, because the mutant then needs updating.
     private static func replace(_ mutant: Mutant, _ number: Int, in text: String) -> String {
         let parts = text.split(separator: mutant.original, omittingEmptySubsequences: false)
         guard parts.count == 2 else {

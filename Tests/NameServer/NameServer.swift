@@ -4,7 +4,7 @@ import Ports
 import Posix
 import Synchronization
 
-/// A name server on loopback, by UDP and TCP, whose answers a test changes.
+/// A DNS server on loopback, for UDP and TCP, whose zone a test can change.
 package final class NameServer: Sendable {
     package let address: SocketAddress
     private let zone: Mutex<Zone>
@@ -25,10 +25,10 @@ package final class NameServer: Sendable {
 
     package func change(_ body: (inout Zone) -> Void) { zone.withLock { body(&$0) } }
 
-    /// That were asked so far.
+    /// The number of queries received so far.
     package var questionCount: Int { questions.withLock { $0 } }
 
-    /// From then on its port is closed.
+    /// Stops the server and closes its port.
     package func stop() {
         wake.signal()
         thread.withLock { thread in

@@ -1,6 +1,6 @@
 import Posix
 
-/// What a test's name server knows, and how it behaves.
+/// The records and behaviour of a test DNS server.
 package struct Zone: Sendable {
     package enum Record: Hashable, Sendable {
         case address(String)
@@ -18,17 +18,17 @@ package struct Zone: Sendable {
 
     package var records: [String: [Record]] = [:]
     package var seconds: UInt32 = 1
-    /// An error in place of any answer.
+    /// If set, every query gets this RCODE and no answers.
     package var code: UInt8?
-    /// Answers by UDP are cut off.
+    /// Whether responses over UDP are truncated: they have the TC bit and no answers.
     package var truncates = false
-    /// Of each answer only so many records, the next ones the next time.
+    /// If set, each response has at most this many records, and successive responses rotate through all records.
     package var share: Int?
     private var turn = 0
 
     package init() {}
 
-    /// The answer to a query; nil for what is none.
+    /// Returns the response to a query, or nil if the bytes are not a DNS query.
     package mutating func answer(_ query: [UInt8], byTCP: Bool) -> [UInt8]? {
         guard query.count > 16, let end = query[12...].firstIndex(of: 0), query.count >= end + 5 else { return nil }
         var name = ""

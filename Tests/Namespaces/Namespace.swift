@@ -1,11 +1,11 @@
 import Glibc
 import Posix
 
-/// Runs tests of this process once more in namespaces of their own, where they may change addresses, interfaces and
-/// mounts without being root.
+/// Reruns tests of this executable in new Linux namespaces, where they can change addresses, interfaces and mounts
+/// without being root.
 package enum Namespace {
     package enum Privilege: String {
-        /// Root of user, network, mount and process namespaces.
+        /// The tests run as root in new user, network, mount and PID namespaces.
         case root
         case none
     }
@@ -21,7 +21,7 @@ package enum Namespace {
         getenv(variable).map { String(cString: $0) } == privilege.rawValue
     }
 
-    /// What is missing for namespaces on this machine, nil when nothing is.
+    /// The reason why namespaces cannot be used here, or nil if they can.
     package static let obstacle: String? = {
         if getenv(variable) != nil { return "this process runs in a namespace already" }
         for (name, package) in [
@@ -34,7 +34,7 @@ package enum Namespace {
         return attempt?.succeeded == true ? nil : "this machine does not permit user and network namespaces"
     }()
 
-    /// Runs the tests whose identifiers match `filter` inside.
+    /// Runs the tests whose identifiers match `filter` in new namespaces.
     package static func run(filter: String, _ privilege: Privilege) throws(SystemError) -> Program.Outcome {
         guard let executable = executablePath() else { throw SystemError("find the executable of the tests") }
         let options =
@@ -47,7 +47,7 @@ package enum Namespace {
             environment: ["\(variable)=\(privilege.rawValue)"])
     }
 
-    /// Runs `body` with this thread in the network of that file.
+    /// Runs `body` with the calling thread in the network namespace at `path`.
     package static func inNetwork<Result>(at path: String, _ body: () throws -> Result) throws -> Result {
         func network(at path: String) throws(SystemError) -> FileDescriptor {
             let raw = open(path, O_RDONLY | O_CLOEXEC)
@@ -61,7 +61,7 @@ package enum Namespace {
         return try body()
     }
 
-    /// Swift's Glibc module lacks it.
+    /// Swift's Glibc module does not export `setns`.
     private static let setns = unsafeBitCast(
         dlsym(dlopen(nil, RTLD_NOW), "setns"), to: (@convention(c) (Int32, Int32) -> Int32).self)
 }

@@ -1,7 +1,7 @@
 import Glibc
 import Posix
 
-/// A program run to its end.
+/// Runs a system program to completion and captures its output.
 package enum Program {
     package struct Outcome: Sendable {
         package var end: ChildProcess.End
@@ -11,12 +11,12 @@ package enum Program {
         package var succeeded: Bool { end == .exited(status: 0) }
     }
 
-    /// The path of a program, nil when it is not installed.
+    /// Returns the path of a program, or nil if it is not installed.
     package static func find(_ name: String) -> String? {
         ["/usr/sbin", "/usr/bin", "/sbin", "/bin"].map { "\($0)/\(name)" }.first { access($0, X_OK) == 0 }
     }
 
-    /// Runs a program that `find` knows.
+    /// Runs a program that `find` can locate, and waits for it to exit.
     package static func run(
         _ name: String, _ arguments: [String], environment: [String] = []
     ) throws(SystemError) -> Outcome {

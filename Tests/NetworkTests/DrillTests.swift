@@ -2,10 +2,11 @@ import Namespaces
 import Posix
 import Testing
 
-/// `gwnode drill` as an operator runs it on one of the nodes, whose admin API no other machine reaches.
+/// Tests `gwnode drill` as an operator runs it: on one of the nodes, whose admin API is not reachable from other
+/// machines.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct DrillTests {
-    /// The second round begins with leadership at another node.
+    /// The second round starts with another node as the leader.
     @Test(arguments: ["cut", "stop", "kill"])
     func breaksAndMendsTheNodeOfThisMachine(kind: String) throws {
         let cluster = try NetworkCluster()

@@ -6,14 +6,14 @@ import Posix
 import Testing
 import Waiting
 
-/// One fault of the node that holds the address.
+/// A fault to inject into the node that holds the virtual address.
 private enum Fault: String, CaseIterable, CustomTestStringConvertible {
     case kill, terminate, transfer, stopGateway, stopAll, killAll, cutCable, crash
     case raftBlocked, nothingArrives, packetLoss
 
     var testDescription: String { rawValue }
 
-    /// Whether another node takes the address over, or the fault may be lived with.
+    /// Whether another node must take over the address. If false, the cluster may tolerate the fault.
     var movesTheAddress: Bool {
         switch self {
         case .kill, .terminate, .transfer, .stopGateway, .stopAll, .killAll, .cutCable, .crash, .raftBlocked,
@@ -24,7 +24,8 @@ private enum Fault: String, CaseIterable, CustomTestStringConvertible {
     }
 }
 
-/// Breaks the holder in every way, and watches from the client's side that no two machines ever answer at one time.
+/// Injects every kind of fault into the holder, and checks from the client's side that two machines never respond for
+/// the address at the same time.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct FaultTests {
     @Test(arguments: Fault.allCases)
@@ -50,7 +51,7 @@ struct FaultTests {
         #expect(observer.violations.isEmpty, "two owners at one time\n\(cluster.logs())")
     }
 
-    /// Several at once, of both IP versions: each has its own observer.
+    /// Uses several IPv4 and IPv6 addresses at once, with one observer for each.
     @Test func severalAddressesMoveTogetherAndNoneHasTwoOwners() throws {
         let addresses = [NetworkCluster.virtualAddress, "10.77.0.101", "fd77::100"]
         let cluster = try NetworkCluster(addresses: addresses)
@@ -79,7 +80,7 @@ struct FaultTests {
         }
     }
 
-    /// The change never gets into the leader's log, so that only the follower can know.
+    /// The change never reaches the leader's log, so only the follower can detect the problem.
     @Test func aFollowerWhoseChangeIsTooLargeForThePathNamesTheMTU() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let leader = try cluster.holder()
@@ -96,7 +97,7 @@ struct FaultTests {
         #expect(isSaid == true, "\(cluster.logs())")
     }
 
-    /// Returns what mends it.
+    /// Injects the fault and returns a closure that undoes it.
     private func cause(_ fault: Fault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
         let network = cluster.network
         let guardian = try cluster.guardProcess(of: node)

@@ -5,11 +5,11 @@ import Posix
 import Testing
 import Waiting
 
-/// Other programs of the holder's machine change its packet filter meanwhile: the kernel lets the renewal of the gate wait
-/// for them.
+/// Tests the holder while other programs on its machine change nftables rules. The kernel makes gate renewals wait for
+/// those changes.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct FilterChurnTests {
-    /// With timing that no busy machine upsets: the address must not be given up for any other reason.
+    /// Uses timing that tolerates a busy machine, so that the address is not released for an unrelated reason.
     @Test func theHolderStaysTheHolder() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
@@ -22,7 +22,8 @@ struct FilterChurnTests {
         #expect(observer.violations.isEmpty, "two owners at one time\n\(cluster.logs())")
     }
 
-    /// With the shortest lease there is the renewals may come too late. What counts is that there never are two.
+    /// With the shortest lease, renewals may come too late. The test requires only that the address never has two
+    /// owners.
     @Test func failoversMeanwhileHaveOneOwner() throws {
         let cluster = try NetworkCluster(timing: .fast)
         let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)

@@ -5,10 +5,10 @@ import Posix
 import Testing
 import Waiting
 
-/// The address is where clients are served.
+/// Tests that the virtual address goes to a node that can serve clients.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct FitnessTests {
-    /// The holder is well otherwise, and leads: with this timing the address moves for no other reason.
+    /// The holder is the leader and otherwise healthy. With this timing, the address moves for no other reason.
     @Test func aHolderThatCanNotOpenAPortHandsTheAddressOver() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let former = try cluster.holder()
@@ -32,7 +32,7 @@ struct FitnessTests {
         let other = try cluster.occupy(port: 8080, at: unfit)
         defer { end(other) }
         try cluster.start(unfit)
-        // Before the holder has heard of it, the transfer would be carried out.
+        // Wait until the holder knows of the problem. Before that, it would accept the transfer.
         let isKnown = eventually(every: 25) { () -> Bool? in
             cluster.status(of: holder)?.contains("gw\(unfit): cannot listen on") == true ? true : nil
         }

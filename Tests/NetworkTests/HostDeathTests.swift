@@ -4,15 +4,15 @@ import Posix
 import Testing
 import Waiting
 
-/// Connections of clients that outlive the machine that they were made with.
+/// Tests client connections that outlive the machine that accepted them.
 ///
-/// In CI there are few of them. `GWNODE_CONNECTIONS=3000` asks for more.
+/// CI uses few connections. Set `GWNODE_CONNECTIONS=3000` for more.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct HostDeathTests {
     private static let addresses = [NetworkCluster.service, NetworkCluster.service6]
     private static let connections = getenv("GWNODE_CONNECTIONS").flatMap { Int(String(cString: $0)) } ?? 300
 
-    /// What clients do not agree on, one after the other.
+    /// The sysctl of the TCP option that each group of clients disables. Nil disables none.
     private static let without = [nil, "tcp_timestamps", "tcp_sack", "tcp_window_scaling"]
 
     @Test func idleOnesGoOnAtAnotherMachine() throws {
@@ -27,14 +27,15 @@ struct HostDeathTests {
         _ = try cluster.holder(otherThan: former)
         let outcomes = clients.indices.map { clients[$0].ask(.small) }
         print(Summary(outcomes, clients.map(\.waited)))
-        // On busy machines the clients hear late where the address is, and what takes too long ends.
+        // On a busy machine, clients learn the address's new location late, and connections that take too long to
+        // rebuild are reset.
         let least = getenv("GWNODE_CONNECTIONS") == nil ? 1 : outcomes.count * 99 / 100
         #expect(outcomes.count { $0 == .answered } >= least, "\(cluster.logs())")
         #expect(outcomes.allSatisfy { $0 != .wrong && $0 != .silent })
         #expect(backend.problems == [])
     }
 
-    /// A machine that was only cut off still has the connections with which another one went on.
+    /// A machine that was only disconnected still has its own copy of the connections that another machine rebuilt.
     @Test func whatWentOnElsewhereComesBackToAMachineThatLives() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -48,7 +49,7 @@ struct HostDeathTests {
         for node in cluster.network.nodes { try cluster.waitUntilWell(node) }
         #expect(!cluster.logs().contains("small packets"), "a pulled cable loses packets of all sizes")
         try waitUntilKnown(clients.count, by: next, cluster)
-        // It could not reach the backends either, and has to find that they are there again.
+        // The node could not reach the backends either, and has to detect that they are up again.
         let own = try #require(SocketAddress("\(VirtualNetwork.address(of: former)):8080"))
         let reaches = eventually {
             var client = RestingClient(to: own, number: 900)
@@ -61,8 +62,8 @@ struct HostDeathTests {
         #expect(backend.problems == [])
     }
 
-    /// The machine dies after it has carried out a request, whose answer and acknowledgement do not reach the client: that
-    /// sends it again, to a machine that can not know.
+    /// The machine dies after executing a request, and neither the response nor the TCP acknowledgement reaches the
+    /// client. The client retransmits the request to a machine that cannot know whether it was executed.
     @Test func noRequestIsCarriedOutTwice() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -81,7 +82,7 @@ struct HostDeathTests {
         #expect(backend.problems == [])
     }
 
-    /// Connections on which the latest request came after the last record of them.
+    /// On these connections, the latest request arrived after the last record was shared.
     @Test func whoWaitsForAnAnswerIsToldThatNoneComes() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -97,7 +98,8 @@ struct HostDeathTests {
         #expect(backend.problems == [])
     }
 
-    /// The next holder told them in vain, and gives the addresses away while it still tries.
+    /// The next holder's packets to the clients are lost, and it hands the addresses over while it is still trying to
+    /// reset the connections.
     @Test func whoDidNotHearOfTheEndIsToldByTheHolderAfterTheNext() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -109,7 +111,7 @@ struct HostDeathTests {
             try cluster.network.loseWhatIsSent(by: node, from: Self.addresses)
         }
         try cluster.crash(former)
-        // It has the addresses, but nobody gets an answer from there.
+        // The next holder has the addresses, but its packets are dropped, so it can be found only by its interface.
         let address = Self.addresses[0].ip.description
         let found = eventually {
             cluster.network.nodes.first { $0 != former && (try? cluster.network.holds($0, address)) == true }
@@ -128,7 +130,7 @@ struct HostDeathTests {
         #expect(backend.problems == [])
     }
 
-    /// All orders are carried out, and none is answered.
+    /// Sends a POST on every connection, and waits until the backend has executed them all without responding.
     private static func orderInVain(_ clients: inout [RestingClient], _ backend: NumberedBackend) {
         backend.isSilent = true
         for client in clients.indices { clients[client].send(.order) }
@@ -136,15 +138,15 @@ struct HostDeathTests {
         #expect(eventually { backend.carriedOut.count == count ? true : nil } == true)
     }
 
-    /// Clients that take turns with the addresses, each answered once.
+    /// Connects clients to the addresses in turn, and completes one request on each connection.
     private static func connect(_ count: Int, without setting: String?) throws -> [RestingClient] {
         if let setting { try set(setting, "0") }
         defer { if let setting { try? set(setting, "1") } }
         return try (0..<count).map { try answered(UInt32($0), at: addresses[$0 % addresses.count]) }
     }
 
-    /// A client whose connection was never at rest for long before its first answer: no record of that time is made, which
-    /// nobody could tell from a record of afterwards.
+    /// Returns a client that has completed one request, sent promptly after connecting. If the connection were idle for
+    /// longer before that, the holder would share a record that the test cannot tell from a later one.
     private static func answered(_ number: UInt32, at address: SocketAddress) throws -> RestingClient {
         let found = eventually { () -> RestingClient? in
             let began = Instant.now()
@@ -160,14 +162,14 @@ struct HostDeathTests {
         try #require(Program.run("sysctl", ["-w", "net.ipv4.\(setting)=\(value)"]).succeeded)
     }
 
-    /// Waits until the other nodes know all clients of the holder.
+    /// Waits until the other nodes have records of the holder's `count` connections, and returns the holder.
     private func holderThatIsKnownToServe(_ count: Int, _ cluster: NetworkCluster) throws -> Int {
         let holder = try cluster.holder()
         try waitUntilKnown(count, by: holder, cluster)
         return holder
     }
 
-    /// Waits until all other nodes know so many connections to `holder`.
+    /// Waits until all other nodes have records of at least `count` connections to `holder`.
     private func waitUntilKnown(_ count: Int, by holder: Int, _ cluster: NetworkCluster) throws {
         let isKnown = eventually {
             cluster.network.nodes.allSatisfy { $0 == holder || (cluster.knownConnections(of: $0) ?? 0) >= count }

@@ -4,9 +4,9 @@ import Posix
 import Testing
 import Waiting
 
-/// Connections of clients that outlive the gateway's process, because its guard has them.
+/// Tests client connections that outlive the gateway process, because the guard holds their descriptors.
 ///
-/// `GWNODE_CONNECTIONS=3000 GWNODE_MOVES=50` asks for more of them, and for more kills.
+/// Set `GWNODE_CONNECTIONS=3000 GWNODE_MOVES=50` for more connections and more kills.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct KilledGatewayTests {
     private static let addresses = [NetworkCluster.service, NetworkCluster.service6]
@@ -41,7 +41,7 @@ struct KilledGatewayTests {
         #expect(backend.problems == [])
     }
 
-    /// Nobody else can take them: the gateway itself does when it is back.
+    /// In a single-node cluster no other node can take the connections, so the restarted gateway does.
     @Test func idleOnesGoOnWithTheGatewayThatIsStartedAgain() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -56,7 +56,8 @@ struct KilledGatewayTests {
         #expect(backend.problems == [])
     }
 
-    /// What the process had begun with dies with it, and the client is told so at once. What it never saw goes along.
+    /// A connection whose request the process had started to handle is reset immediately. Bytes that the process never
+    /// read migrate with their connection.
     @Test func requestsUnderWayAreReset() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -73,7 +74,7 @@ struct KilledGatewayTests {
         cluster.waitForEnd(former)
         #expect(begun.receive() == nil && !begun.hasTimedOut, "\(cluster.logs())")
         _ = try cluster.holder(otherThan: former)
-        // Whether the process had seen the half nobody knows; the client never waits for nothing.
+        // The process may or may not have read the partial request. Either way, the client must not hang.
         if half.send(Array(request.bytes.dropFirst(10))), let answer = half.receive() {
             #expect(NumberedRequest.isSame(answer.body, request.answer))
         }
@@ -81,8 +82,9 @@ struct KilledGatewayTests {
         #expect(backend.problems == [])
     }
 
-    /// The guard does not have their connections, and the other nodes have hardly heard of them. What the kernel says as it
-    /// closes them is lost, as it is when it comes to that only after the addresses have left the machine.
+    /// The guard does not hold these connections yet, and the other nodes may have no record of them. The packets that
+    /// the kernel sends when closing them are dropped, as happens when it closes them only after the addresses have
+    /// left the machine.
     @Test(arguments: [1, 3]) func whoConnectedAMomentAgoIsTold(nodes: Int) throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -108,11 +110,11 @@ struct KilledGatewayTests {
         #expect(backend.problems == [])
     }
 
-    /// Each answer belongs to its request, nothing is carried out twice, and nobody waits for nothing. Each client of this
-    /// load rests between its requests for about as long as makes a connection one at rest.
+    /// Checks that each response matches its request, no request is executed twice, and no client hangs. Between
+    /// requests, each client waits about as long as a connection takes to count as idle.
     ///
-    /// Nobody can tell a client that connects in the moment of the kill. So each asks some times before, and connects again
-    /// only afterwards.
+    /// A client that connects at the moment of the kill cannot be notified. So each client sends a few requests before
+    /// the kill, and reconnects only after it.
     @Test func busyOnesEndOrGoOnAndNothingIsMixedUp() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }

@@ -5,9 +5,9 @@ import Posix
 import Testing
 import Waiting
 
-/// Connections of clients that outlive the node they were made with.
+/// Tests client connections that migrate away from the node that accepted them.
 ///
-/// In CI there are few of them. `GWNODE_CONNECTIONS=3000 GWNODE_CLIENTS=50 GWNODE_MOVES=50` asks for more.
+/// CI uses few connections. Set `GWNODE_CONNECTIONS=3000 GWNODE_CLIENTS=50 GWNODE_MOVES=50` for more.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct OpenConnectionTests {
     private static let addresses = [NetworkCluster.service, NetworkCluster.service6]
@@ -34,7 +34,8 @@ struct OpenConnectionTests {
         #expect(backend.problems == [])
     }
 
-    /// The other machines remember for a minute connections between the same ends, which they were the first to end.
+    /// The other machines each closed a connection with the same addresses and ports first, so they keep it in
+    /// TIME-WAIT for a minute.
     @Test func oneFromAPortThatWasUsedBeforeGoesOnOrEnds() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -55,7 +56,7 @@ struct OpenConnectionTests {
         let answer = try #require(client.receive(), "\(cluster.logs())")
         #expect(NumberedRequest.isSame(answer.body, request.answer))
         holder = try cluster.holder(otherThan: holder)
-        // Nobody says anything of this one but the next holder.
+        // From here on, only the next holder can tell the client that the connection is gone.
         backend.isSilent = true
         #expect(client.send(NumberedRequest(.order, 11).bytes))
         #expect(eventually { backend.carriedOut.count == 1 ? true : nil } == true)
@@ -65,14 +66,15 @@ struct OpenConnectionTests {
         #expect(client.receive() == nil && !client.hasTimedOut, "\(cluster.logs())")
     }
 
-    /// From the port, once it is free, and without time stamps, which tell a new connection from an earlier one.
+    /// Connects from `port` as soon as it is free. TCP timestamps are off, because they would distinguish the new
+    /// connection from an earlier one.
     private func connect(from port: UInt16?) throws -> BlockingConnection? {
         try IdleClients.Dialect.withoutTimestamps.use {
             eventually { BlockingConnection(to: NetworkCluster.service, from: port) }
         }
     }
 
-    /// - Returns: from which port; the gateway ended the connection before the client did.
+    /// Sends one request, lets the gateway close the connection first, and returns the client's port.
     private func askOnce(from port: UInt16?) throws -> UInt16? {
         let connection = try #require(try connect(from: port))
         let request = String(decoding: NumberedRequest(.small, 1).bytes, as: UTF8.self)
@@ -83,7 +85,7 @@ struct OpenConnectionTests {
         return connection.port
     }
 
-    /// Longer than a move waits for them.
+    /// The requests stay in flight for longer than `moveTimeout`.
     @Test func whoWaitsForAnAnswerIsToldThatNoneComes() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -134,7 +136,8 @@ struct OpenConnectionTests {
     }
 }
 
-/// By how much the longest request of a client during a move took longer than its usual one.
+/// The distribution of how much longer each client's slowest request during a move took than that client's median
+/// request.
 private struct AddedLatency: CustomStringConvertible {
     private var sorted: [Nanoseconds] = []
 

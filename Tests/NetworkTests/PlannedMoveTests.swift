@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 import Waiting
 
-/// Moves the address on purpose while clients ask without a pause: not one request may fail.
+/// Tests planned moves of the virtual address under continuous load. No request may fail.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct PlannedMoveTests {
     private enum Move: CaseIterable {
@@ -15,7 +15,7 @@ struct PlannedMoveTests {
 
     @Test func noRequestFails() throws {
         let cluster = try NetworkCluster(timing: .wan)
-        // Whoever waits that long has failed; a slow machine alone does not get there.
+        // A request that takes this long counts as failed. A slow machine alone does not reach the timeout.
         let load = try Load(threads: 4) { { get(NetworkCluster.service, within: .seconds(20)) } }
         for move in Move.allCases {
             let former = try cluster.holder()
@@ -37,7 +37,7 @@ struct PlannedMoveTests {
         #expect(load.failures == 0, "\(cluster.logs())")
     }
 
-    /// Idle ones, and one whose next request had begun before the move and ends after it.
+    /// Covers idle connections, and one whose request starts before the move and is completed after it.
     @Test func openConnectionsGoOnAtTheNextHolder() throws {
         let cluster = try NetworkCluster(timing: .wan)
         var former = try cluster.holder()
@@ -55,7 +55,7 @@ struct PlannedMoveTests {
         }
     }
 
-    /// Clients that ask again and again on connections that never end.
+    /// The clients send requests in a loop and never reconnect.
     @Test func busyConnectionsGoOnThroughManyMoves() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let load = try Load(threads: 8) {
@@ -73,7 +73,7 @@ struct PlannedMoveTests {
         #expect(load.failures == 0, "\(cluster.logs())")
     }
 
-    /// The last answer before the move says that the connection ends.
+    /// The last response before the move has `Connection: close`.
     @Test func openConnectionsEndInOrder() throws {
         let cluster = try NetworkCluster(timing: .wan, moveTimeout: "20s", movesConnections: false)
         let former = try cluster.holder()
@@ -89,14 +89,15 @@ struct PlannedMoveTests {
     }
 }
 
-/// Clients that ask without end, and count what fails.
+/// A set of threads that send requests in a loop and count the failures.
 private final class Load: Sendable {
     private let isStopping = Atomic(false)
     private let answered = Atomic(0)
     private let failed = Atomic(0)
     private let threads = Mutex<[Posix.Thread]>([])
 
-    /// - Parameter makeClient: Makes one for each thread, which says of each request whether it was answered.
+    /// - Parameter makeClient: Called once per thread. Returns a closure that sends one request and returns whether it
+    ///   succeeded.
     init(threads count: Int, makeClient: @escaping @Sendable () -> () -> Bool) throws {
         for _ in 0..<count {
             let thread = try Posix.Thread(name: "load") { [self] in
@@ -116,7 +117,7 @@ private final class Load: Sendable {
 
     var failures: Int { failed.load(ordering: .relaxed) }
 
-    /// Waits until some more were answered.
+    /// Waits until more than ten further requests have succeeded.
     func waitForAnswers() throws {
         let wanted = answered.load(ordering: .relaxed) + 10
         try #require(eventually { answered.load(ordering: .relaxed) > wanted ? true : nil } == true)
@@ -128,7 +129,7 @@ private final class Load: Sendable {
     }
 }
 
-/// A connection that stays open.
+/// An HTTP/1.1 client connection that stays open between requests.
 private final class HeldConnection {
     private let socket: FileDescriptor
 
@@ -137,7 +138,7 @@ private final class HeldConnection {
         try #require(wait(POLLOUT))
     }
 
-    /// The answer's head with what came with it; empty at the connection's end, nil when it broke.
+    /// Sends `GET /` and returns the result of `receiveResponse`.
     func get() throws -> String? {
         try send("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
         return try answer()
@@ -148,7 +149,8 @@ private final class HeldConnection {
         _ = Glibc.send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL))
     }
 
-    /// The same of what was sent before.
+    /// Returns the bytes of one read, which start with the response head. Returns an empty string at EOF, and nil on an
+    /// error.
     func answer() throws -> String? {
         try #require(wait(POLLIN), "an answer or the end")
         var buffer = [UInt8](repeating: 0, count: 4096)

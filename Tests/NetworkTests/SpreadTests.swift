@@ -5,21 +5,22 @@ import Posix
 import Testing
 import Waiting
 
-/// What happens to a node that holds one of several spread addresses.
+/// A fault to inject into a node that holds one of several spread addresses.
 private enum SpreadFault: String, CaseIterable, Hashable {
     case killFollower, stopFollowerAndGuard, cutFollower, terminateFollower, stopFollower
     case killLeader, cutLeader, transfer, stopLeaderAndGuard
 
-    /// Those that the tests always cause; the others come with `GWNODE_SPREAD_ROUNDS`.
+    /// The faults that are always tested. Set `GWNODE_SPREAD_ROUNDS` to test all.
     static let usual: [SpreadFault] = [.killFollower, .stopFollowerAndGuard, .killLeader]
 }
 
-/// How an address leaves a node on purpose.
+/// A planned way for an address to leave a node.
 private enum SpreadMove: CaseIterable {
     case drain, terminate, transfer
 }
 
-/// Three addresses on three gateways, one each. No two machines ever answer for one, whoever fails.
+/// Tests three addresses spread over three gateways. Whichever node fails, two machines never respond for the same
+/// address.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct SpreadTests {
     private static let addresses = ["10.77.0.100", "10.77.0.101", "10.77.0.102"]
@@ -50,8 +51,8 @@ struct SpreadTests {
         }
     }
 
-    /// A connection is at whoever has its address, whether that is lent, given back by a node that is drained or stopped, or
-    /// handed over with leadership; and no request that meets the move fails.
+    /// A connection follows its address when the address is lent, is returned by a drained or stopped node, or moves
+    /// with leadership. No request fails during the move.
     @Test func connectionsGoAlong() throws {
         let backend = try NumberedBackend()
         defer { backend.stop() }
@@ -59,7 +60,7 @@ struct SpreadTests {
             timing: .wan, moveTimeout: "20s", addresses: Self.addresses, isSpread: true,
             hasNumberedBackend: true)
         let services = Self.addresses.map { SocketAddress("\($0):8080")! }
-        // Those that begin at the first leader go along when it lends their addresses for the first time.
+        // Connections that start on the first leader migrate when it first lends their addresses.
         var clients = try IdleClients(60, to: services)
         let load = try NumberedLoad(clients: 6, to: services)
         for move in SpreadMove.allCases {
@@ -69,7 +70,7 @@ struct SpreadTests {
             let borrowers = cluster.network.nodes.filter { $0 != leader }
             switch move {
             case .drain:
-                // Both give back at once.
+                // Both borrowers return their addresses at the same time.
                 let orders = try borrowers.map { try cluster.beginOrder(["node", "drain", "gw\($0)"], at: $0) }
                 for order in orders { #expect(order.wait() == .exited(status: 0)) }
             case .terminate: cluster.signal(SIGTERM, borrowers[0])
@@ -103,7 +104,8 @@ struct SpreadTests {
         #expect(backend.problems == [])
     }
 
-    /// How long nobody answered for the victim's address, and for the one of the others that was silent longest, in ms.
+    /// Injects the fault and undoes it. Returns the outage of the victim's address and the longest outage of any other
+    /// address, in milliseconds.
     private func cause(
         _ fault: SpreadFault, in cluster: NetworkCluster, _ observers: [Observer]
     ) throws -> (own: Double, others: Double) {
@@ -142,8 +144,8 @@ struct SpreadTests {
         return (silences[address], others.max() ?? 0)
     }
 
-    /// A node as the fault is about, and the address that it alone holds. On a busy machine leases are lost at any time, and
-    /// leader and holders change.
+    /// Returns a node with the role that the fault targets, and the index of an address that only this node holds.
+    /// Retries, because a busy machine can lose leases at any time, which changes the leader and the holders.
     private func chooseVictim(
         of fault: SpreadFault, in cluster: NetworkCluster
     ) throws -> (node: Int, address: Int) {

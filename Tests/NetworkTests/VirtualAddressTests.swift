@@ -17,7 +17,7 @@ struct NetworkTests {
     }
 }
 
-/// Three gateways, a switch and a client: who has the virtual address, and does the client find it?
+/// Tests which of three gateways on one switch holds the virtual address, and that a client reaches it.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct VirtualAddressTests {
     @Test func stoppedNodePassesTheAddressOn() throws {
@@ -28,7 +28,7 @@ struct VirtualAddressTests {
         _ = try cluster.holder(otherThan: former)
     }
 
-    /// With timing that no busy machine upsets: the address must not move for any other reason.
+    /// Uses timing that tolerates a busy machine, so that the address does not move for an unrelated reason.
     @Test func cutCableMovesTheAddressAndMendingDoesNotMoveItBack() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let former = try cluster.holder()
@@ -39,7 +39,7 @@ struct VirtualAddressTests {
         #expect(try cluster.holder() == next)
     }
 
-    /// The lease alone decides here: the isolated node learns nothing, and the others know nothing of it.
+    /// Only the lease decides here, because neither the isolated node nor the others get any sign of the fault.
     @Test func isolatedNodeGivesTheAddressUpAndAnotherTakesIt() throws {
         let cluster = try NetworkCluster()
         let former = try cluster.holder()

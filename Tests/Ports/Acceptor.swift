@@ -1,8 +1,8 @@
 import Glibc
 import Posix
 
-/// The listening socket of a test's server. Once it serves, it does so until `stop` or to the end of the process: a test
-/// that only needs the address may let go of it.
+/// The listening socket of a test server. After `serve`, it accepts connections until `stop` is called or the process
+/// exits, so a test that needs only the address does not have to retain it.
 package final class Acceptor: Sendable {
     package let address: SocketAddress
     private let listener: Int32
@@ -17,7 +17,7 @@ package final class Acceptor: Sendable {
 
     deinit { close(listener) }
 
-    /// Calls `body` with each connection, on a thread of its own. The socket blocks, and `body` owns it.
+    /// Calls `body` on a new thread for each connection. The socket is blocking, and `body` must close it.
     package func serve(_ body: @escaping @Sendable (Int32) -> Void) throws {
         try Thread(name: "acceptor") { [self] in
             while let connection = accept() {
@@ -29,7 +29,7 @@ package final class Acceptor: Sendable {
     /// Refuses connections from now on.
     package func stop() { shutdown(listener, Int32(SHUT_RDWR)) }
 
-    /// Nil after `stop`.
+    /// Waits for the next connection. Returns nil after `stop`.
     private func accept() -> Int32? {
         var peer = address
         do {

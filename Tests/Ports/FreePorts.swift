@@ -2,11 +2,13 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Below the range from which the kernel draws. It gives the port of a stopped server to the next socket that asks for
-/// any, and a test that expects a refusal there would reach the server of another test.
+/// The ports not yet handed out, all below the kernel's ephemeral range. The kernel could give a stopped server's
+/// ephemeral port to another socket, and a test that expects a refused connection would then reach another test's
+/// server.
 private let unusedPorts = Mutex((10_240..<32_768 as Range<UInt16>).shuffled())
 
-/// A port that nobody listens on. This process is never given it again, so its server may stop and come back.
+/// Returns a port that is not in use. This process never gets the same port twice, so a server can stop and restart on
+/// it.
 package func freePort() -> UInt16 {
     unusedPorts.withLock { ports in
         while let port = ports.popLast() {
@@ -16,10 +18,11 @@ package func freePort() -> UInt16 {
     }
 }
 
-/// A `freePort` of 127.0.0.1.
+/// Returns 127.0.0.1 with a port from `freePort`.
 package func freeAddress() -> SocketAddress { SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: freePort()) }
 
-/// The probe does not listen: a program that another test starts at that moment has a copy of it for a while.
+/// Probes the port with `bind` only. The probe must not listen, because a process that another test spawns at that
+/// moment briefly holds a copy of the socket.
 private func isFree(_ port: UInt16) -> Bool {
     let probe = FileDescriptor(owning: socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0))
     try? Socket.set(probe.raw, SOL_SOCKET, SO_REUSEADDR, 1)

@@ -23,7 +23,7 @@ import Testing
         #expect(child.wait() == .exited(status: 0))
     }
 
-    /// The test's own process ignores it, as every gateway does.
+    /// The test process ignores SIGPIPE, as every gateway does.
     @Test func aChildIgnoresNothing() throws {
         ignoreBrokenPipes()
         let child = try ChildProcess("/bin/sh", ["-c", "kill -PIPE $$; exit 0"])

@@ -3,7 +3,7 @@ import Posix
 import Testing
 
 @Suite struct FilesTests {
-    /// A path in a directory of its own, which `body` may fill.
+    /// Calls `body` with the path of a temporary directory, which is removed afterwards.
     private func withDirectory(_ body: (String) throws -> Void) throws {
         var template = Array("/tmp/gwnode-posix-XXXXXX".utf8CString)
         try #require(mkdtemp(&template) != nil)
@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    /// Whoever put a file or a link where the new one is made gets nothing of it.
+    /// A hard link or symbolic link planted at the temporary file's path must not receive the new contents.
     @Test func aReplacingFileIsMadeAnew() throws {
         try withDirectory { directory in
             try replaceFile("\(directory)/stranger", with: [1])

@@ -2,7 +2,7 @@ import Posix
 import Testing
 
 @Suite struct LatencyHistogramTests {
-    /// Buckets follow each other without gap: what is a nanosecond less than a bound is the last in its bucket.
+    /// A duration one nanosecond below a bucket's upper bound falls in that bucket, and the bound itself in the next.
     @Test func bucketsFollowEachOther() throws {
         var earlier = Nanoseconds.zero
         for index in 0..<LatencyBuckets.count - 1 {

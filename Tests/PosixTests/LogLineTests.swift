@@ -42,7 +42,7 @@ import Testing
         #expect(line("hello", [], .logfmt).contains(" subsystem=gwnode message=\"hello\""))
     }
 
-    /// What comes from outside neither ends a line or a text nor drives a terminal.
+    /// Untrusted text must not end a line or a quoted string, or send escape sequences to a terminal.
     @Test(arguments: LogFormat.allCases)
     func hostileTextsAreEscaped(format: LogFormat) {
         let hostile = "a\nb\u{1b}[2J\"\\\u{0}\u{7f}\u{9b}\té"
@@ -57,7 +57,7 @@ import Testing
         }
     }
 
-    /// A mark that reverses the text behind it, and an invisible one that takes two units in JSON.
+    /// Covers a right-to-left override and an invisible character that needs a surrogate pair in JSON.
     @Test(arguments: LogFormat.allCases)
     func invisibleCharactersAreEscaped(format: LogFormat) {
         let made = line("raft: a\u{202e}b\u{e0041}😀", [], format)

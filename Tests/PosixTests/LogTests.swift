@@ -3,10 +3,10 @@ import Posix
 import Testing
 
 @Suite struct LogTests {
-    /// Standard error is a pipe that is full, and nobody reads it.
+    /// Standard error is a full pipe that is never read.
     @Test func processEndsAlthoughNobodyReadsItsLog() async {
         await #expect(processExitsWith: .success) {
-            // Should it hang, a signal ends it.
+            // SIGALRM kills the process if the flush hangs.
             alarm(60)
             var ends: [Int32] = [-1, -1]
             guard pipe(&ends) == 0 else { exit(2) }
@@ -17,7 +17,7 @@ import Testing
             dup2(ends[1], STDERR_FILENO)
             Log.error("log: nobody reads this")
             Log.flush()
-            // What else the process has to say at its end would wait for a reader, too.
+            // Skip the exit handlers, because their output would block on the pipe too.
             _exit(0)
         }
     }

@@ -3,7 +3,7 @@ import Posix
 import Testing
 
 @Suite struct ProgramCodeTests {
-    /// Lines of proc_pid_maps(5), of which only the first two can not have been written to.
+    /// The input has the format of proc_pid_maps(5). Only its first two mappings cannot have been written to.
     @Test func codeOfFilesIsFound() {
         let maps = """
             55d08000-55d0a000 r--p 00000000 fd:00 1311 /usr/bin/a b
@@ -45,7 +45,7 @@ import Testing
     }
 }
 
-/// Of this program's own file.
+/// A private memory mapping of the test executable.
 private final class Mapping {
     let start: UnsafeMutableRawPointer
     private let size: Int
@@ -59,7 +59,7 @@ private final class Mapping {
 
     deinit { munmap(start, size) }
 
-    /// Whether its first page is in this process's memory, by proc_pid_pagemap(5).
+    /// Whether the mapping's first page is present in this process, according to proc_pid_pagemap(5).
     var isMapped: Bool {
         let file = FileDescriptor(owning: open("/proc/self/pagemap", O_RDONLY | O_CLOEXEC))
         var entry: UInt64 = 0

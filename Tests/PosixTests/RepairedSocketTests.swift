@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// Connections over the loopback interface that are taken from one socket and brought to life in another.
+/// Captures loopback connections with TCP_REPAIR and restores them in new sockets.
 @Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
 struct RepairedSocketTests {
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
@@ -25,7 +25,7 @@ struct RepairedSocketTests {
     @Test func whatWasNotAcknowledgedIsSentAgain() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         var image = try image(of: pair)
-        // As if these had been written and were lost on their way, the last ones unsent.
+        // Pretend that these bytes were written: the first six were lost in transit, and the last six were never sent.
         image.unacknowledged = Array("lost, unsent".utf8)
         image.unsentCount = 6
         let restored = try RepairedSocket(restoring: image).resume()
@@ -41,7 +41,7 @@ struct RepairedSocketTests {
         #expect(try again.receive(12) == "still there?")
     }
 
-    /// Otherwise the kernel would scale the windows that it tells, and the peer would never send more than some bytes.
+    /// Otherwise the kernel would scale the windows it advertises, and the peer would only send a few bytes at a time.
     @Test func windowsAreNotScaledWhereThatWasNotAgreed() throws {
         let pair = try ConnectedPair(on: #require(SocketAddress("127.0.0.1:0")))
         var image = try image(of: pair)
@@ -59,7 +59,7 @@ struct RepairedSocketTests {
         return information
     }
 
-    /// Otherwise they would be small for the rest of the connection.
+    /// Otherwise segments would stay small for the rest of the connection.
     @Test(arguments: ["127.0.0.1:0", "[::1]:0"])
     func segmentsAreAsLongAsBefore(address: String) throws {
         let pair = try ConnectedPair(on: #require(SocketAddress(address)))
@@ -135,7 +135,7 @@ struct RepairedSocketTests {
     }
 }
 
-/// The socket itself ends with this; the peer hears nothing of it.
+/// Captures the server side of the connection and closes its socket without notifying the peer.
 private func image(of pair: ConnectedPair) throws -> TCPConnectionImage {
     try RepairedSocket(capturing: pair.takeServer()).image
 }
@@ -156,10 +156,10 @@ private final class ConnectedPair {
         server = try #require(try Socket.accept(from: listener.raw, peer: &peer)?.take())
     }
 
-    /// To be called once.
+    /// Transfers ownership of the server's descriptor. Call it only once.
     func takeServer() -> FileDescriptor { FileDescriptor(owning: server) }
 
-    /// Until the server's kernel has `count` bytes, or the end for 0.
+    /// Waits until the server's socket has `count` bytes to read, or end of file if `count` is 0.
     func waitForInput(_ count: Int32) throws {
         var waiting = pollfd(fd: server, events: Int16(POLLIN), revents: 0)
         try #require(poll(&waiting, 1, 20_000) == 1)

@@ -17,7 +17,7 @@ import Testing
             return
         }
 
-        // The reader takes nothing: its window fills first, 64 KB of it, then what may wait unsent.
+        // The reader never reads, so writes fill its 64 KB receive window first and then the unsent-bytes limit.
         let piece = [UInt8](repeating: 0, count: 16 << 10)
         var (total, code) = (0, Int32(0))
         while code == 0 {

@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Testing
 
-/// The scenarios that broke other implementations, each with where it was seen. Every one of them is the subject of a
-/// test whose name begins with it.
+/// Lists scenarios that broke other Raft implementations, with their sources, and checks that each has a test whose
+/// display name starts with it.
 @Suite struct ScenarioTests {
     private static let scenarios = [
         "lower-term node under pre-vote never elected (etcd#8243)",
@@ -43,7 +43,7 @@ import Testing
         #expect(Self.sources.contains { $0.contains("@Test(\"\(scenario)") || $0.contains("        \"\(scenario)") })
     }
 
-    /// The tests of Raft and of the simulator, as they were compiled, without this file.
+    /// The source text of the Raft core, storage and driver tests.
     private static let sources: [String] = {
         let file: String = #filePath
         let tests = file.split(separator: "/").dropLast(2).joined(separator: "/")

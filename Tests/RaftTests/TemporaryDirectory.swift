@@ -1,6 +1,6 @@
 import Glibc
 
-/// A directory that goes with its value.
+/// A temporary directory that is removed recursively when this object is deallocated.
 final class TemporaryDirectory: Sendable {
     let path: String
 

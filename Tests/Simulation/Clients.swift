@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// Operations under way and done.
+/// The pending operations of the simulated clients, and the history of completed ones.
 struct Clients {
     struct PendingWrite {
         var command: RegisterCommand
@@ -16,7 +16,7 @@ struct Clients {
     let keys: Int
     var writes: [ProposalID: PendingWrite] = [:]
     var reads: [ReadID: PendingRead] = [:]
-    /// Failed for a reason that says that they never will be applied.
+    /// Proposals that failed with an error which guarantees that they are never applied.
     var refused: Set<ProposalID> = []
     var history = RegisterHistory()
     var issued: UInt64 = 0
@@ -30,14 +30,15 @@ struct Clients {
         return true
     }
 
-    /// The outcome of everything that still waits at a node, or anywhere, will not be known.
+    /// Marks the pending writes at `node` as having an unknown outcome. If `node` is nil, this applies to all nodes and
+    /// also drops the pending reads.
     mutating func giveUp(at node: NodeID?) {
         for id in writes.keys.filter({ node == nil || $0.node == node }) { _ = endWrite(id, at: .max) }
         if node == nil { reads = [:] }
     }
 }
 
-/// Clients write and read at any node.
+/// Simulates clients that read and write at random nodes.
 extension Simulation {
     mutating func operate() {
         let end = plan.faultyTime.count + plan.recovery.count
@@ -79,7 +80,7 @@ extension Simulation {
         turn(position)
     }
 
-    /// A command was applied; its client is answered when that was at the node that proposed it.
+    /// Handles an applied command. The write completes only if the process that proposed it is the one that applied it.
     mutating func finishWrite(_ id: ProposalID, at position: Int) {
         if clients.refused.contains(id) { invariants.fail("\(id) was refused, and applied all the same") }
         guard id.node == nodes[position].id, id.boot == UInt64(nodes[position].boot) else { return }

@@ -1,4 +1,4 @@
-/// How often runs did what they are meant to try.
+/// Counts how often simulation runs exercised each feature and each kind of fault.
 package struct Coverage: Sendable, CustomStringConvertible {
     package enum Count: Int, CaseIterable, Sendable {
         case steps, commits, writes, reads
@@ -6,7 +6,7 @@ package struct Coverage: Sendable, CustomStringConvertible {
         case starts, interruptedStarts, refusedStarts, processCrashes, powerLosses, failedWrites, flippedBits
         case replaysWithoutLeader, startsWithUnknownCommit
         case snapshotsTaken, snapshotsInstalled
-        /// Heartbeats and answers for which the short way was compared with the usual one.
+        /// The number of heartbeats and replies for which the fast path was compared with the regular path.
         case comparedHeartbeats
     }
 
@@ -20,7 +20,7 @@ package struct Coverage: Sendable, CustomStringConvertible {
         set { counts[count.rawValue] = newValue }
     }
 
-    /// Faults of all kinds that were tried.
+    /// The total number of fault injections that were attempted.
     package var faultCount: Int { faults.reduce(0, +) }
 
     mutating func note(_ fault: Plan.Fault) { faults[fault.rawValue] += 1 }

@@ -1,13 +1,13 @@
 import Raft
 
-/// What a disk has to hold: a model of storage, to which the real one is held.
+/// A reference model of what a node's disk must contain, against which the real storage is checked.
 struct DurableContent: Equatable, CustomStringConvertible {
     var hardState = HardState()
     var snapshot: Snapshot?
-    /// Those after the snapshot.
+    /// The entries that follow the snapshot.
     var entries: [Entry] = []
 
-    /// Whether the entry is there, as itself or in a snapshot.
+    /// Returns whether the entry is in the log or covered by the snapshot.
     func holds(_ position: LogPosition) -> Bool {
         if let snapshot, snapshot.index >= position.index { return true }
         guard let first = entries.first?.index, position.index >= first else { return false }
@@ -15,7 +15,8 @@ struct DurableContent: Equatable, CustomStringConvertible {
         return offset < UInt64(entries.count) && entries[Int(offset)].term == position.term
     }
 
-    /// The newest membership, which a node goes by once it has started from this; nil where only the founders are known.
+    /// The newest membership, which a node started from these contents would use. Nil stands for the initial
+    /// membership.
     var membership: Membership? {
         for entry in entries.reversed() {
             if case .membership(let membership) = entry.payload { return membership }
@@ -32,7 +33,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
         store(ticket.entries)
     }
 
-    /// A snapshot of the node's own state.
+    /// Stores a snapshot that the node took of its own state, and drops the entries that it covers.
     mutating func keep(_ snapshot: Snapshot) {
         guard snapshot.index > self.snapshot?.index ?? .zero else { return }
         self.snapshot = snapshot
@@ -40,7 +41,8 @@ struct DurableContent: Equatable, CustomStringConvertible {
         entries = isContinued ? entries.filter { $0.index > snapshot.index } : []
     }
 
-    /// What there may be when a write of the tickets was interrupted: each has up to three parts, done in this order.
+    /// Returns every state that an interrupted write of `tickets` can leave. Each ticket writes its hard state,
+    /// snapshot and entries in that order.
     func possibleContents(afterPartOf tickets: [WriteTicket]) -> [DurableContent] {
         var all = [self]
         for ticket in tickets {

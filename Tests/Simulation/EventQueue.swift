@@ -1,4 +1,4 @@
-/// Events in the order of their times, and of their scheduling where times are equal: a binary heap.
+/// A binary min-heap of events, ordered by time. Events with equal times keep the order in which they were scheduled.
 struct EventQueue<Event> {
     private struct Item {
         var time: UInt64

@@ -1,11 +1,11 @@
 import Posix
 import Raft
 
-/// Searches every order of events of a small cluster over the real core, breadth first, within a budget of losses,
-/// crashes, timeouts and proposals. Each node has time of its own, so no order depends on clocks; what does depend on
-/// them, the leases, is for the seeds to test.
+/// Explores every order of events in a small cluster of real Raft cores, breadth first, within a budget of message
+/// losses, crashes, timeouts and proposals. Each node has its own time, so no order depends on clocks. Leases do depend
+/// on clocks and are left to the seeded simulation.
 package struct Exploration {
-    /// What may happen besides deliveries and writes.
+    /// The number of events of each kind that may occur in addition to deliveries and disk writes.
     package struct Budget: Hashable, Sendable {
         package var timeouts: Int
         package var proposals: Int
@@ -21,12 +21,12 @@ package struct Exploration {
     }
 
     package struct Outcome: Sendable {
-        /// What was violated, after which events; nil for none.
+        /// A description of the violation and the events that led to it, or nil if there is none.
         package var violation: String?
         package var states = 0
-        /// Every state that so many events lead to was seen.
+        /// The search has visited every state that is reachable within this many events.
         package var depth = 0
-        /// There is no further state within the budget.
+        /// Whether the search has visited every state that is reachable within the budget.
         package var isComplete = false
     }
 
@@ -71,7 +71,7 @@ package struct Exploration {
         var events: Step?
     }
 
-    /// The events that led to a state, the last one first.
+    /// A linked list of the events that led to a state, newest first.
     private final class Step {
         let event: ExploredCluster.Event
         let before: Step?

@@ -1,18 +1,18 @@
 import Posix
 import Raft
 
-/// A cluster as a value: it is copied at every fork of the search.
+/// The state of a whole cluster as a value, which the exhaustive search copies at every branch.
 struct ExploredCluster: Hashable {
     enum Event {
-        /// The oldest message from one node to another.
+        /// Delivers the oldest message on the link from one node to another.
         case deliver(from: Int, to: Int)
         case lose(from: Int, to: Int)
-        /// The oldest write of a node becomes durable.
+        /// The node's oldest pending write becomes durable.
         case write(Int)
-        /// A node's election timeout passes.
+        /// The node's election timeout expires.
         case timeout(Int)
         case propose(Int)
-        /// A node loses what is not durable, and starts again.
+        /// The node loses everything that is not durable and restarts.
         case crash(Int)
     }
 
@@ -35,7 +35,7 @@ struct ExploredCluster: Hashable {
         }
     }
 
-    /// Commits are told at once: their delay would multiply the states and change no message.
+    /// Commit notices are sent without delay, because a delay would multiply the states without changing any message.
     private static let timing = {
         var timing = Timing.lan
         timing.commitNotice = .zero
@@ -43,10 +43,10 @@ struct ExploredCluster: Hashable {
     }()
     private let founders: Membership
     private var nodes: [Node]
-    /// By sender and receiver.
+    /// The messages in flight on each link, indexed by `sender * nodes.count + receiver`.
     private var links: [[Message]]
     private var budget: Exploration.Budget
-    /// Who led which term, and in which of its starts.
+    /// The leader of each term, as its node number and start count.
     private var leaders: [UInt64: [UInt64]] = [:]
     private var committed: [Entry] = []
     private(set) var violation: String?
@@ -120,7 +120,7 @@ struct ExploredCluster: Hashable {
         nodes[position].starts += 1
         nodes[position].pending = []
         nodes[position].core = Self.core(of: node.core.id, starts: node.starts + 1, recovered, node.now)
-        // Its own connections are gone with it.
+        // A crash closes the node's connections, so messages in flight to and from it are lost.
         for other in nodes.indices {
             links[position * nodes.count + other] = []
             links[other * nodes.count + position] = []
@@ -136,15 +136,16 @@ struct ExploredCluster: Hashable {
                 nodes[position].core.applied(through: last.index, at: nodes[position].now)
             }
         }
-        // The wait for an old lease is a matter of clocks: here it is over at once.
+        // The search does not model clocks, so the wait for the previous leader's lease ends immediately.
         if nodes[position].core.role == .leader {
             nodes[position].now = nodes[position].now + Self.timing.leaseGuard
         }
         check(position)
     }
 
-    /// Pre-votes change nothing where they arrive, so when they do does not matter; heartbeats are all lost, and what
-    /// they would bring comes with appends. Both keep the search to what can go wrong.
+    /// Queues a message on its link, with two exceptions that keep the state space small. Pre-votes are delivered
+    /// immediately, because they do not change the receiver's state. Heartbeats are dropped, because appends carry the
+    /// same information.
     private mutating func send(_ envelope: Envelope, from sender: Int) {
         let receiver = envelope.to.position
         switch envelope.message {

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// What goes wrong, and what operators do.
+/// Injects faults and operator actions.
 extension Simulation {
     mutating func injectFault() {
         queue.schedule(.fault, at: time + draw(plan.faultGap))
@@ -42,7 +42,7 @@ extension Simulation {
 
     private var leaderPosition: Int? { nodes.firstIndex { $0.isRunning && $0.core.role == .leader } }
 
-    /// Most faults are worth more at the leader.
+    /// Picks the leader about half of the time, because most faults find more bugs there, and otherwise a random node.
     private mutating func likelyLeader() -> Int {
         chance(500) ? leaderPosition ?? pickNode() : pickNode()
     }
@@ -68,8 +68,8 @@ extension Simulation {
         }
     }
 
-    /// A leader is cut off from all but one voter, until the others campaign; then that voter restarts, and with it
-    /// what it knew of the leader's lease is gone.
+    /// Partitions the leader from all but one voter until the others campaign. That voter then restarts and forgets
+    /// what it knew about the leader's lease.
     private mutating func restartVoter(of leader: Int) {
         let voter = pickNode()
         guard voter != leader, nodes[voter].isRunning else { return }
@@ -82,11 +82,12 @@ extension Simulation {
             crash, at: time + draw(plan.timing.electionMinimum.count...2 * plan.timing.electionMaximum.count))
     }
 
-    /// A node's process ends, and a bit of its disk is flipped. Never so many nodes that a majority might be lost.
+    /// Crashes a node and flips one bit on its disk, unless losing that node could cost the cluster its majority.
     private mutating func rot(_ position: Int) {
         let members = nodes[position].core.membership
         let mayBeLost = members.hasMajority { $0.position != position && !nodes[$0.position].disk.isRotten }
-        // Also on the disks: a node may fall back to a change that its log no longer holds in memory.
+        // The membership must also be stable on disk, because a restarted node may fall back to a change that its
+        // in-memory log no longer holds.
         let isSettled =
             !members.isJoint
             && nodes.allSatisfy { node in
@@ -113,12 +114,13 @@ extension Simulation {
         trace.line(at: time, "\(nodes[position].id) goes on")
         let waiting = nodes[position].waiting
         nodes[position].waiting = []
-        // What waited is read from sockets and queues before the core is told the time.
+        // The real driver drains its sockets and queues before it ticks the core, so deferred events come first.
         for event in waiting { queue.schedule(event, at: time) }
         scheduleWake(position, at: time + 1)
     }
 
-    /// As behind a firewall that refuses what it should drop: the others take the node for gone.
+    /// Makes the other nodes conclude that the victim's process has exited, as a firewall does that rejects connections
+    /// instead of dropping them.
     private mutating func refuseConnections(to victim: Int) {
         if chance(500) { cut("refuse \(nodes[victim].id)") { $0.split { $0 == victim } } }
         for witness in nodes.indices where witness != victim && chance(700) {
@@ -133,7 +135,7 @@ extension Simulation {
         queue.schedule(.heal, at: time + draw(5_000_000...400_000_000))
     }
 
-    /// Two halves that only one node sees both of (openraft#2080).
+    /// Splits the cluster into two halves that only the `middle` node can both reach (openraft#2080).
     private mutating func bridge(over middle: Int) {
         let count = nodes.count
         cut("bridge over \(nodes[middle].id)") { network in
@@ -154,7 +156,7 @@ extension Simulation {
     }
 
     private mutating func changeMembers(at position: Int) {
-        // With a disk that may be lost for good, a change could take the last majority away.
+        // A corrupted disk may be lost permanently, so a membership change could remove the last majority.
         guard nodes[position].isRunning, !nodes.contains(where: \.disk.isRotten) else { return }
         let membership = nodes[position].core.membership
         let node = nodes[pickNode()].id
@@ -172,7 +174,7 @@ extension Simulation {
         turn(position)
     }
 
-    /// From here on everything works.
+    /// Ends the fault phase: heals the network, restarts crashed nodes and resumes paused ones.
     mutating func endFaults() {
         isFaulty = false
         trace.line(at: time, "faults end")
@@ -182,7 +184,7 @@ extension Simulation {
             if !nodes[position].isUp && !nodes[position].isLost { start(position) }
             resume(position)
         }
-        // One node restarts when no client asks for anything any more: it must learn what is committed all the same.
+        // Restart one node after the clients have gone quiet. It must learn the commit index even without new requests.
         let quiet = plan.faultyTime.count + plan.recovery.count - plan.quietTime + Plan.calmOperationGap.upperBound
         let last = nodes[pickNode()]
         queue.schedule(.crash(last.id, boot: last.boot, drawCrash()), at: quiet)

@@ -1,14 +1,15 @@
 import Posix
 import Raft
 
-/// What must hold after every step (Raft paper, figure 3, and the promises of leases and durability).
+/// Checks the safety properties after every step: those of the Raft paper (figure 3), plus the lease and durability
+/// guarantees.
 struct Invariants {
     private struct LeaderOfTerm {
         var position: Int
         var boot: Int
     }
 
-    /// The highest that each process has reached.
+    /// The highest term, commit index and applied index that one process has reached.
     private struct Reached {
         var term = Term.zero
         var commit = LogIndex.zero
@@ -19,7 +20,7 @@ struct Invariants {
     private var leaders: [Term: LeaderOfTerm] = [:]
     private var reached: [Int: Reached] = [:]
     private var lastSeen: [Int: LogPosition] = [:]
-    /// All entries ever committed, in order, and the term of who committed them first.
+    /// Every entry that was ever committed, in log order, with the term of the node that committed it first.
     private(set) var committed: [(entry: Entry, by: Term)] = []
     private var proposals: Set<ProposalID> = []
     var commitAtHeal = 0
@@ -31,7 +32,7 @@ struct Invariants {
 
     mutating func fail(_ text: String) { violation = text }
 
-    /// Another process of the node leads the same term.
+    /// Records that a new process of the same node has resumed leading `term`.
     mutating func noteSuccession(of term: Term, at position: Int, boot: Int) {
         guard leaders[term]?.position == position else { return fail("\(position + 1) never led term \(term)") }
         leaders[term]?.boot = boot
@@ -66,7 +67,7 @@ struct Invariants {
         reached[position] = Reached(term: core.term, commit: core.commit, applied: core.applied)
     }
 
-    /// Committed entries are the same everywhere and for ever, and durable at a majority.
+    /// Checks that committed entries are identical on all nodes, never change, and are durable on a majority.
     private mutating func checkCommitted(_ node: SimulatedNode, _ core: Raft, _ nodes: [SimulatedNode]) {
         while committed.count < Int(core.commit.number) {
             let index = LogIndex(UInt64(committed.count + 1))
@@ -77,7 +78,7 @@ struct Invariants {
             if case .command(let proposal, _) = entry.payload, !proposals.insert(proposal).inserted {
                 fail("\(proposal) was committed twice")
             }
-            // A commit may have let the leader append another membership in the same turn.
+            // After a commit, the leader may have appended another membership in the same turn, so accept either one.
             let memberships = [node.membership, core.membership]
             let isDurable = memberships.contains { members in
                 members.hasMajority { nodes[$0.position].disk.durable.holds(entry.position) }
@@ -96,7 +97,7 @@ struct Invariants {
         }
     }
 
-    /// Nobody is told of a vote or of entries that a crash could take back.
+    /// Checks that a message reports no vote, entry or lease promise that a crash could undo.
     mutating func checkPromise(_ envelope: Envelope, by node: SimulatedNode) {
         switch envelope.message {
         case .voteReply(let reply) where reply.granted:
@@ -126,7 +127,7 @@ struct Invariants {
         fail("\(node.id) tells of \(entry.position), which is not durable")
     }
 
-    /// Election safety and leader completeness.
+    /// Checks election safety and leader completeness.
     private mutating func checkLeader(_ position: Int, _ node: SimulatedNode, _ core: Raft) {
         if let other = leaders[core.term], other.position != position || other.boot != node.boot {
             fail("term \(core.term) has two leaders: \(other.position + 1) (start \(other.boot)) and \(node.id)")
@@ -147,7 +148,8 @@ struct Invariants {
 
     var elections: Int { leaders.count }
 
-    /// Log matching: where two logs hold the same position, they are equal up to it, and so are the members.
+    /// Checks log matching: two logs that share an index and term are identical up to that entry. Identical logs must
+    /// also yield the same membership.
     private mutating func checkLogs(_ core: Raft, _ nodes: [SimulatedNode]) {
         for node in nodes where node.isUp && node.id != core.id {
             let other = node.core
@@ -164,7 +166,7 @@ struct Invariants {
         }
     }
 
-    /// At most one node may act under a lease, stopped ones included.
+    /// Checks that at most one node holds a valid lease, including paused nodes.
     private mutating func checkLeases(_ nodes: [SimulatedNode], at time: UInt64) {
         let holders = nodes.filter {
             ($0.isUp || $0.isBeingReplaced) && $0.lease?.isHeld(at: $0.clock.instant(at: time)) == true
@@ -173,7 +175,7 @@ struct Invariants {
     }
 }
 
-/// Without faults the cluster must get well.
+/// Checks liveness: the cluster must converge once the faults have ended.
 extension Simulation {
     mutating func checkConvergence() {
         clients.giveUp(at: nil)

@@ -3,21 +3,21 @@ import Posix
 import Raft
 import Synchronization
 
-/// A disk in memory that knows what is durable, and stops, fails, tears and rots as it is told to.
+/// An in-memory disk that tracks which data is durable. Tests can make it stop, fail, tear writes and flip bits.
 package final class MemoryDisk: Disk {
     package struct File: Sendable {
         fileprivate let inode: Int
     }
 
-    /// What becomes of the writes that no sync has covered when the machine loses its power.
+    /// Describes what happens to unsynced writes when the machine loses power.
     package enum Tear: Equatable, Sendable {
         case nothingWritten
         case everythingWritten
-        /// Of the last write only the first bytes arrive, of those before all.
+        /// Earlier writes persist completely, and the last write only up to this many bytes.
         case prefix(Int)
-        /// The last write arrives without the sectors whose bit is set, counted from its first one.
+        /// The last write persists except for the sectors whose bits are set. Bit 0 is its first sector.
         case missingSectors(UInt64)
-        /// Each sector of each write, and each change of a name, arrives or does not.
+        /// Each sector of each write, and each directory change, persists or not at random.
         case drawn(RandomSource)
     }
 
@@ -29,11 +29,12 @@ package final class MemoryDisk: Disk {
 
     // MARK: Faults
 
-    /// The machine stops before the operation after so many more; every later one fails, until `goOn`.
+    /// Lets `operations` more operations succeed and fails all later ones, until `clearFaults` is called.
     package func stop(after operations: Int) { state.withLock { $0.stopsAt = $0.operations + operations } }
 
-    /// The operation after so many more fails; those after it work. `error` is what the kernel says. A sync that fails
-    /// leaves what it should have written in memory as though it were written, or drops it (Rebello et al., 2020).
+    /// Lets `operations` more operations succeed and fails only the next one, with the errno value `error`. A failed
+    /// sync leaves the unwritten pages in the page cache as if they had been written, or drops them if `dropsPages` is
+    /// true (Rebello et al., 2020).
     package func fail(after operations: Int, error: Int32 = EIO, dropsPages: Bool = false) {
         state.withLock { state in
             state.failsAt = state.operations + operations
@@ -42,7 +43,7 @@ package final class MemoryDisk: Disk {
         }
     }
 
-    /// No stop or failure is to come any more.
+    /// Cancels any scheduled stop or failure.
     package func goOn() {
         state.withLock { state in
             state.stopsAt = .max
@@ -54,7 +55,7 @@ package final class MemoryDisk: Disk {
         state.withLock { $0.losePower(tear, renamesArrived: renamesArrived) }
     }
 
-    /// Turns one bit of a file the other way round. No effect where it has no such byte.
+    /// Flips one bit of a file. Does nothing if the file has no byte at `offset`.
     package func flip(bit: Int, ofByte offset: Int, in path: String) {
         state.withLock { state in
             guard let inode = state.names[path], offset < state.inodes[inode].current.count else { return }
@@ -70,24 +71,24 @@ package final class MemoryDisk: Disk {
         }
     }
 
-    /// Another disk with the same content.
+    /// Returns an independent disk with the same contents and no scheduled faults.
     package func copy() -> MemoryDisk {
         let copy = MemoryDisk(state.withLock { $0 })
         copy.goOn()
         return copy
     }
 
-    // MARK: What tests look at
+    // MARK: Inspection
 
-    /// The operations that changed anything so far.
+    /// The number of mutating operations so far.
     package var operations: Int { state.withLock { $0.operations } }
 
-    /// The length of the longest write that is not durable.
+    /// The length in bytes of the longest write that is the last unsynced one of its file.
     package var longestPending: Int {
         state.withLock { state in state.inodes.compactMap { $0.unsynced.last?.count }.max() ?? 0 }
     }
 
-    /// The bytes of all files, as the running system sees them.
+    /// The contents of all files by path, as the running system sees them.
     package var files: [String: [UInt8]] {
         state.withLock { state in state.names.mapValues { state.inodes[$0].current } }
     }
@@ -96,7 +97,7 @@ package final class MemoryDisk: Disk {
         state.withLock { state in state.names[path].map { state.inodes[$0].current.count } ?? 0 }
     }
 
-    /// Where the newest bytes are, of those that still have a name.
+    /// The file and byte range of the most recent write, or nil if that file has been removed.
     package var newestWrite: (path: String, range: Range<Int>)? {
         state.withLock { state in
             guard let newest = state.newestWrite else { return nil }
@@ -104,7 +105,7 @@ package final class MemoryDisk: Disk {
         }
     }
 
-    /// In a fixed order, as is everything here: a simulation has to be repeatable.
+    /// The paths of all files, sorted so that simulations are deterministic.
     package var paths: [String] { state.withLock { $0.names.keys.sorted() } }
 
     // MARK: Disk
@@ -187,13 +188,13 @@ package final class MemoryDisk: Disk {
     }
 }
 
-/// The state of a disk in memory: what the system sees, what the platter holds, and what lies between.
+/// The state of a `MemoryDisk`: what the running system sees, what is durable, and the unsynced changes in between.
 private struct DiskState {
     struct Inode {
-        /// As the running system sees it.
+        /// The file's contents as the running system sees them, including unsynced writes.
         var current: [UInt8]
         var durable: [UInt8]
-        /// The writes since the last sync, in their order.
+        /// The byte ranges written since the last sync, oldest first.
         var unsynced: [Range<Int>] = []
 
         init(blank bytes: Int) {
@@ -220,7 +221,7 @@ private struct DiskState {
             if drops { current = durable }
         }
 
-        /// These bytes reach the platter.
+        /// Makes the bytes in `range` durable.
         mutating func arrive(_ range: Range<Int>) {
             if durable.count < range.upperBound {
                 durable += [UInt8](repeating: 0, count: range.upperBound - durable.count)
@@ -229,7 +230,7 @@ private struct DiskState {
         }
     }
 
-    /// What one change of names makes of each name: a file or nothing.
+    /// One atomic directory change: the inode that each path gets, or nil if the path is removed.
     private typealias NameChange = [(path: String, inode: Int?)]
 
     var inodes: [Inode] = []
@@ -303,7 +304,7 @@ private struct DiskState {
             if isPrefix { inodes[position].arrive(last.prefix(Int(drawn.next() % UInt64(last.count + 1)))) }
         }
         let whole = inodes[position].current.count - inodes[position].durable.count
-        // A file that grew has its length; what did not arrive reads as zeros.
+        // A file that grew keeps its new length, and the bytes that did not persist read as zeros.
         if whole > 0, tear != .nothingWritten {
             inodes[position].durable += [UInt8](repeating: 0, count: whole)
         }

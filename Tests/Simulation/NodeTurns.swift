@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// The host around each core: does what `Ready` says, in its order.
+/// Plays the host of each Raft core: carries out the actions in `Ready` in the required order.
 extension Simulation {
     mutating func start(_ position: Int) {
         let id = nodes[position].id
@@ -112,7 +112,7 @@ extension Simulation {
         }
     }
 
-    /// Nothing is written any more; the node gives up leadership where it can, and ends.
+    /// Handles a storage error: the node stops writing, steps down if it leads, and exits shortly afterwards.
     mutating func failDisk(_ position: Int, _ error: StorageError) {
         coverage[.failedWrites] += 1
         let (id, boot) = (nodes[position].id, nodes[position].boot)
@@ -139,7 +139,8 @@ extension Simulation {
 
     func now(_ position: Int) -> Instant { nodes[position].clock.instant(at: time) }
 
-    /// Ends the handling of an event, or leaves that to a later event of the same node.
+    /// Processes the core's output after an event and checks the invariants. If `mayDefer` is true, the output may be
+    /// left for a later event of the same node, which simulates batching.
     mutating func turn(_ position: Int, mayWait: Bool = true) {
         let waits = mayWait && chance(plan.batched)
         if waits {
@@ -220,12 +221,12 @@ extension Simulation {
         scheduleWritten(position)
     }
 
-    /// When the newest job of the disk will be done.
+    /// Schedules the completion of the job that was queued last on the node's disk.
     private mutating func scheduleWritten(_ position: Int) {
         let mayStall = isFaulty && nodes[position].diskFreeAt < time + plan.stall.upperBound
         let isStalled = mayStall && chance(plan.stalledWrites)
         let duration = isStalled ? plan.stall : isFaulty ? plan.write : Plan.healthyWrite
-        // Beyond so many, writes share one synchronisation, as the disk thread groups them.
+        // Once this many writes are pending, further ones share a sync, like the disk thread's group commit.
         let isGrouped = nodes[position].disk.pending.count >= Plan.writesUnderWay
         let done = max(time, nodes[position].diskFreeAt) + (isGrouped ? 0 : draw(duration))
         nodes[position].diskFreeAt = done
@@ -236,7 +237,7 @@ extension Simulation {
         guard receiver.position < nodes.count, network.delivers(from: sender, to: receiver, at: time)
         else { return }
         if isFaulty && chance(plan.lost) { return }
-        // TCP doubles nothing, and every message but this one may safely come twice.
+        // TCP never duplicates messages, but every message except a forwarded proposal must tolerate duplicates.
         var isProposal = false
         if case .proposal = message { isProposal = true }
         let copies = isFaulty && !isProposal && chance(plan.doubled) ? 2 : 1

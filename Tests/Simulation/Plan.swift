@@ -1,56 +1,56 @@
 import Posix
 import Raft
 
-/// What a seed does to its cluster, drawn from the seed: each seed has its own mixture of faults, for a uniform one
-/// hides those bugs that need many of one kind and none of another (swarm testing, Groce et al. 2012).
+/// The parameters of one simulation run, derived from its seed. Each seed gets its own mix of faults, because a uniform
+/// mix hides bugs that need many faults of one kind and none of another (swarm testing, Groce et al. 2012).
 package struct Plan: Sendable {
     package var seed: UInt64
     package var nodes: Int
-    /// Faults end after this; then the cluster has `recovery` to converge.
+    /// How long faults are injected. The cluster then has `recoveryDuration` to converge.
     package var faultyTime: Nanoseconds = .milliseconds(1500)
     package var recovery: Nanoseconds = .milliseconds(1200)
-    /// The part of the recovery in which clients are silent.
+    /// The final part of the recovery, in nanoseconds, during which clients send no requests.
     var quietTime: UInt64 { recovery.count / 3 }
     package var timing = Timing.lan
     package var limits = Plan.tightLimits
-    /// Entries applied between two snapshots of a node.
+    /// The number of entries that a node applies between two snapshots.
     package var snapshotEvery: UInt64 = 12
     package var keys = 3
 
-    /// A disk and clients that leave a cluster room to recover.
+    /// The write latency in nanoseconds after the faults have ended, low enough for the cluster to recover.
     static let healthyWrite: ClosedRange<UInt64> = 100_000...300_000
     static let healthyReconnect: ClosedRange<UInt64> = 0...2_000_000
     static let writesUnderWay = 8
-    /// Two sectors at least, wherever they begin.
+    /// The padding of a command is long enough to cover two full sectors at any alignment.
     static let padding = 1600
     static let calmOperationGap: ClosedRange<UInt64> = 2_000_000...10_000_000
 
-    /// In a thousand messages.
+    /// The share of messages that are lost, in thousandths. The other rates use the same unit.
     var lost: Int
     var doubled: Int
     var delayed: Int
     var delay: ClosedRange<UInt64>
     var longDelay: ClosedRange<UInt64>
     var write: ClosedRange<UInt64>
-    /// In a thousand writes, and how long those take.
+    /// The share of writes that stall for `stallDuration`, in thousandths.
     var stalledWrites: Int
     var stall: ClosedRange<UInt64>
-    /// From one fault, or client operation, to the next.
+    /// The time between two faults, in nanoseconds.
     var faultGap: ClosedRange<UInt64>
     var operationGap: ClosedRange<UInt64>
-    /// In a thousand commands, those with `padding` zeros.
+    /// The share of commands that are padded with `paddingBytes` zeros, in thousandths.
     var padded: Int
-    /// In a thousand turns, those whose `ready()` waits for more events.
+    /// The share of turns that defer `ready()` to batch more events, in thousandths.
     var batched: Int
-    /// In a thousand writes of a term or vote, those around which the machine loses its power.
+    /// The share of term or vote writes around which the machine loses power, in thousandths.
     var crashesAtVotes: Int
-    /// In a thousand starts, those that end before the node runs.
+    /// The share of starts that are interrupted before the node runs, in thousandths.
     var crashesAtStarts: Int
-    /// In a thousand ends of a process, those that take the whole machine's power.
+    /// The share of crashes that are power losses rather than process crashes, in thousandths.
     var powerLosses: Int
-    /// In a thousand times that the disk finishes a write, those at which it finishes all that wait.
+    /// The share of write completions that complete all pending writes together, in thousandths.
     var grouped: Int
-    /// How long the connections of a node need to come back after its start.
+    /// The time that a node's connections take to come up after it starts, in nanoseconds.
     var reconnect: ClosedRange<UInt64>
     var weights: [(fault: Fault, weight: Int)]
 
@@ -59,7 +59,7 @@ package struct Plan: Sendable {
         case falseEvidence, transfer, stepDown, diskStall, diskFailure, rot, changeMembers, replaceProcess
     }
 
-    /// Small, so that every limit is met often.
+    /// Limits that are small enough for a run to reach each of them often.
     private static var tightLimits: Limits {
         var limits = Limits()
         limits.messageEntries = 4
@@ -96,7 +96,7 @@ package struct Plan: Sendable {
         grouped = pick([0, 300])
         reconnect = 0...pick([0, 2_000_000, 30_000_000])
         timing.pause = .milliseconds(pick([60, 150, 400]))
-        // Where disks rot, members do not change: both in one seed, but not in most.
+        // Disk corruption suppresses membership changes, so it is enabled in only a quarter of the seeds.
         weights = Fault.allCases.map { ($0, $0 == .rot ? pick([0, 0, 0, 1]) : pick([0, 1, 1, 4])) }
     }
 }

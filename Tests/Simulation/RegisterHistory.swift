@@ -1,6 +1,6 @@
-/// What the clients saw, and whether one register for each key, changed at one instant within each operation,
-/// explains it: linearizability. Every value is written once, so the check is exact and fast
-/// (Gibbons and Korach, Testing Shared Memories, 1997, section 5.1: clusters and zones).
+/// Records client operations on per-key registers and checks that the history is linearizable. Every value is written
+/// only once, so the check is exact and fast (Gibbons and Korach, Testing Shared Memories, 1997, section 5.1: clusters
+/// and zones).
 package struct RegisterHistory: Sendable {
     package struct Operation: Sendable {
         package enum Kind: Sendable {
@@ -10,10 +10,10 @@ package struct RegisterHistory: Sendable {
 
         package var kind: Kind
         package var key: Int
-        /// Written or read; 0 is what a register holds at first.
+        /// The value that was written or read. Every register initially holds 0.
         package var value: UInt64
         package var begin: UInt64
-        /// `.max` when the outcome is not known.
+        /// The time at which the operation completed, or `.max` if its outcome is unknown.
         package var end: UInt64
 
         package init(_ kind: Kind, key: Int, value: UInt64, begin: UInt64, end: UInt64) {
@@ -31,8 +31,9 @@ package struct RegisterHistory: Sendable {
 
     package mutating func add(_ operation: Operation) { operations.append(operation) }
 
-    /// All operations on one value. Somewhere from the earliest end to the latest begin the register holds it: a zone
-    /// that is `forward` has to hold it throughout, one that is not could do with any instant of its own.
+    /// All operations that write or read one value. Their zone is the interval between their earliest end and their
+    /// latest begin. The register must hold the value throughout a forward zone, but only at some instant of a backward
+    /// zone.
     private struct Cluster {
         var value: UInt64
         var writeBegin: UInt64?
@@ -54,7 +55,7 @@ package struct RegisterHistory: Sendable {
         }
     }
 
-    /// Nil when the history is linearizable.
+    /// Describes a violation of linearizability, or returns nil if there is none.
     package func violation() -> String? {
         for key in Set(operations.map(\.key)).sorted() {
             if let violation = violation(of: operations.filter { $0.key == key }) { return "key \(key): \(violation)" }
@@ -71,7 +72,7 @@ package struct RegisterHistory: Sendable {
             guard let begin = clusters[read.value]?.writeBegin else { return "read of \(read.value), never written" }
             if read.end < begin { return "read of \(read.value) ended at \(read.end), before its write began" }
         }
-        // A write of unknown outcome that nobody read may never have happened.
+        // A write with an unknown outcome that was never read may not have happened, so it is ignored.
         let zones = clusters.values.filter { $0.isRead || $0.earliestEnd < .max }.sorted { $0.value < $1.value }
         return conflict(among: zones)
     }

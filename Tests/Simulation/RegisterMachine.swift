@@ -1,6 +1,6 @@
 import Raft
 
-/// The replicated state: a few registers.
+/// The simulation's replicated state machine: a few integer registers.
 struct RegisterMachine: Equatable {
     private(set) var registers: [UInt64]
 
@@ -15,11 +15,11 @@ struct RegisterMachine: Equatable {
     }
 }
 
-/// Sets a register. Every value is written by one command only.
+/// A command that sets a register. No two commands write the same value.
 struct RegisterCommand {
     var key: Int
     var value: UInt64
-    /// Zeros at the end, which on a disk look like sectors that were never written.
+    /// The number of trailing zero bytes, which look like unwritten sectors on disk.
     var padding: Int
 
     init(key: Int, value: UInt64, padding: Int) {

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// One process takes the place of another, as in an upgrade.
+/// Replaces a node's process with a new one, as an upgrade does.
 extension Simulation {
     mutating func prepareReplacement(of position: Int) {
         guard nodes[position].isRunning else { return }

@@ -1,8 +1,8 @@
 import Raft
 
-/// What each node serves. It must never go back, whether the node restarts with a quorum or without.
+/// Checks that the state a node serves never rolls back, whether the node restarts with or without a quorum.
 extension Simulation {
-    /// A state is represented by the index of the last entry in it.
+    /// Initializes the served state after a start. A state is represented by the index of the last entry applied to it.
     mutating func beginServing(at position: Int) {
         let node = nodes[position]
         node.served = ServedState()
@@ -33,7 +33,7 @@ extension Simulation {
 }
 
 extension Entry {
-    /// One write in eight stands for a change of the configuration.
+    /// Whether the entry stands for a configuration change, which is true of one write in eight.
     var isDurableChange: Bool {
         guard case .command(_, let bytes) = payload else { return false }
         return RegisterCommand(decoding: bytes).value % 8 == 0

@@ -1,9 +1,9 @@
 import Posix
 import Raft
 
-/// Plain heartbeats take a short way through the core. Whatever state it is in, that has to lead where the usual one does.
+/// Checks that the heartbeat fast path produces the same result as the regular path, in any state of the core.
 extension Simulation {
-    /// One of so many is compared, for that takes copies of the core.
+    /// Only one heartbeat in this many is compared, because each comparison copies the core.
     private static let sampling: UInt64 = 8
 
     mutating func compareWays(of message: Message, from sender: NodeID, at position: Int) {
@@ -39,10 +39,11 @@ extension Simulation {
         if beats { compare(short, expected, at: position) { $0.tick(at: now) } }
     }
 
-    /// The driver takes the short way only when nothing is left to do.
+    /// Runs the regular path and compares it with the fast path's result. Skips a core that has pending output, because
+    /// the driver does not use the fast path then.
     private mutating func compare(_ short: Raft, _ expected: Ready, at position: Int, _ usually: (inout Raft) -> Void) {
         var usual = nodes[position].core
-        // What is due by the clock alone waits for the timer.
+        // Work that is due only because time has passed is left to the timer, so it must not count as a difference.
         usual.applied(through: usual.applied, at: now(position))
         guard usual.ready().isEmpty else { return }
         coverage[.comparedHeartbeats] += 1

@@ -1,12 +1,12 @@
 import Posix
 
-/// A node's clock: begins somewhere and runs up to 1 % too fast or too slow. True time is nanoseconds since the
-/// simulation began.
+/// A node's clock, which starts at an arbitrary offset and drifts by up to 1 %. True time is measured in nanoseconds
+/// since the start of the simulation.
 struct SimulatedClock {
     private static let million: UInt64 = 1_000_000
 
     private let start: UInt64
-    /// Local nanoseconds in a million of true ones.
+    /// The local nanoseconds that pass per million true nanoseconds.
     private let rate: UInt64
 
     init(start: UInt64, driftPartsPerMillion drift: Int) {
@@ -16,7 +16,7 @@ struct SimulatedClock {
 
     func instant(at time: UInt64) -> Instant { Instant(nanoseconds: start + time * rate / Self.million) }
 
-    /// The first true time at which this clock shows `instant`.
+    /// Returns the earliest true time at which this clock shows `instant`.
     func time(of instant: Instant) -> UInt64 {
         guard instant.nanoseconds > start else { return 0 }
         let local = instant.nanoseconds - start

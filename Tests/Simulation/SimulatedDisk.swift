@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// One node's disk: the real storage over a disk in memory, and beside it the model of what it has to hold.
+/// One node's disk: the real storage code on a `MemoryDisk`, plus a model of the contents that it must hold.
 struct SimulatedDisk {
     enum Job {
         case write(WriteTicket)
@@ -9,26 +9,26 @@ struct SimulatedDisk {
         case forget(before: LogIndex)
     }
 
-    /// What a finished job means to the node.
+    /// The result of a completed disk job, as the node sees it.
     enum Finished {
         case nothing
-        /// This ticket and all before it are durable.
+        /// This ticket and all earlier ones are durable.
         case written(WriteTicket.ID)
-        /// The snapshot is now written beside all else.
+        /// A snapshot write has started and runs concurrently with the other jobs.
         case snapshotBegun
     }
 
-    /// How a process ends.
     enum Crash {
-        /// The process alone: what it wrote is still there.
+        /// Only the process dies, so everything that it wrote survives.
         case process
-        /// The machine: what was not synchronised may be lost, in parts.
+        /// The machine loses power, so unsynced writes may be lost in whole or in part.
         case power
     }
 
-    /// Small, so that segments change often.
+    /// Segments are small, so that the log rolls over often.
     private static let segmentBytes = 1024
-    /// Operations of a write with a commit index, and of one that begins a new segment; one more for the end.
+    /// The number of disk operations in a write that includes a commit index, and in one that starts a new segment.
+    /// Each has one added, so that a crash can also follow the last operation.
     private static let operationsOfJobs: [UInt64] = [5, 15]
 
     private let owner: NodeStorage<MemoryDisk>.Owner
@@ -36,11 +36,11 @@ struct SimulatedDisk {
     private let storage = StorageBox()
     private(set) var pending: [Job] = []
     private(set) var snapshotUnderWay: Snapshot?
-    /// Acknowledged to the core.
+    /// The contents that have been acknowledged to the core as durable.
     private(set) var durable = DurableContent()
-    /// What a restart may find; `durable` alone while the process runs.
+    /// The contents that a restart may find. While the process runs normally, this is only `durable`.
     private var possible = [DurableContent()]
-    /// Bits were flipped: the node may refuse to start.
+    /// Whether bits have been flipped, in which case the node may refuse to start.
     private(set) var isRotten = false
 
     init(node: NodeID) {
@@ -50,7 +50,7 @@ struct SimulatedDisk {
 
     mutating func queue(_ job: Job) { pending.append(job) }
 
-    /// The memberships that a process started now might go by; nil for the founders.
+    /// The memberships that a process started now might use. Nil stands for the initial membership.
     var possibleMemberships: Set<Membership?> {
         let tickets = pending.compactMap { job -> WriteTicket? in
             guard case .write(let ticket) = job else { return nil }
@@ -59,7 +59,7 @@ struct SimulatedDisk {
         return Set(possible.flatMap { $0.possibleContents(afterPartOf: tickets) }.map(\.membership))
     }
 
-    /// Does the oldest job, or up to `limit` writes with one sync.
+    /// Completes the oldest job, or up to `limit` consecutive writes with one sync.
     mutating func finish(upTo limit: Int) throws(StorageError) -> Finished {
         guard let first = pending.first else { return .nothing }
         switch first {
@@ -82,7 +82,7 @@ struct SimulatedDisk {
         }
     }
 
-    /// The snapshot under way is durable: what it covers may go.
+    /// Makes the snapshot in progress durable and queues the compaction of the log that it covers.
     mutating func finishSnapshot() throws(StorageError) -> Snapshot? {
         guard let snapshot = snapshotUnderWay else { return nil }
         snapshotUnderWay = nil
@@ -96,12 +96,12 @@ struct SimulatedDisk {
         return snapshot
     }
 
-    /// The next operation of the disk fails, or one soon after it.
+    /// Makes one of the next four disk operations fail.
     func failSoon(_ random: inout RandomSource) {
         memory.fail(after: Int(random.next() % 4), dropsPages: random.next() % 2 == 0)
     }
 
-    /// Ends the process between any two operations of the disk: some jobs are done, one is done in part.
+    /// Kills the process between two random disk operations, so that some jobs are complete and one is partial.
     mutating func crash(_ crash: Crash, _ random: inout RandomSource) {
         let whole = Int(random.next() % UInt64(pending.count + 1))
         for _ in 0..<whole where !storage.hasFailed { _ = try? finish(upTo: 1) }
@@ -153,15 +153,16 @@ struct SimulatedDisk {
 
     enum Start {
         case started(RecoveredState)
-        /// The process was ended while it was starting.
+        /// The process was killed during startup.
         case interrupted
-        /// Damage was noticed; only right where there is some.
+        /// Storage detected corruption, which is correct only if the disk was corrupted.
         case refused(StorageError)
-        /// The disk holds something that it can not hold.
+        /// Storage failed to open for no valid reason, or recovered contents that the model rules out.
         case wrong(String)
     }
 
-    /// Opens the storage as a new process does; that may be ended at any operation in its turn, or fail there.
+    /// Opens the storage as a new process does. If `interrupted` is true, the disk stops or fails at a random
+    /// operation.
     mutating func start(founding: Membership, interrupted: Bool, _ random: inout RandomSource) -> Start {
         if interrupted {
             let operations = Int(random.next() % 16)
@@ -189,10 +190,10 @@ struct SimulatedDisk {
                 commit: recovered.commit, foundingMembership: founding))
     }
 
-    /// An earlier release does this when it starts.
+    /// Deletes the commit index file, as an older release does at startup.
     func loseCommitIndex() { memory.lose("/data/wal/commit.tmp") }
 
-    /// Flips a bit of one of the files, while no process runs; often one of those that were written last.
+    /// Flips one bit in a file while no process is running. Half of the time, the bit is in the most recent write.
     mutating func rot(_ random: inout RandomSource) {
         isRotten = true
         if random.next() % 2 == 0, let newest = memory.newestWrite {
@@ -208,10 +209,10 @@ struct SimulatedDisk {
     }
 }
 
-/// Holds the storage of a running process, which can not be copied.
+/// A reference that holds the noncopyable storage of a running process.
 private final class StorageBox {
     private var storage: NodeStorage<MemoryDisk>?
-    /// Either thread failed: neither writes any more.
+    /// Whether a log write or a snapshot write has failed, after which neither continues.
     private(set) var hasFailed = false
 
     func open(
@@ -237,7 +238,7 @@ private final class StorageBox {
         try guarded { (self) throws(StorageError) in try self.storage?.snapshots.save(snapshot) }
     }
 
-    /// The process ends meanwhile, so a failure is not noticed any more.
+    /// Saves a snapshot while the process is being killed, so errors are ignored.
     func saveInterrupted(_ snapshot: Snapshot) { try? storage?.snapshots.save(snapshot) }
 
     private func guarded(_ body: (StorageBox) throws(StorageError) -> Void) throws(StorageError) {

@@ -1,6 +1,6 @@
 import Raft
 
-/// Which links are cut, each in one direction, and until when those of a node that started have no connection.
+/// Tracks which directed links are cut, and when the connections of a restarted node come up.
 struct SimulatedNetwork {
     private var cut: Set<Int> = []
     private var connectedFrom: [UInt64]
@@ -16,7 +16,7 @@ struct SimulatedNetwork {
         return time >= connectedFrom[link] && !cut.contains(link)
     }
 
-    /// Connections between the two come back at `time`.
+    /// Keeps the two nodes disconnected until `time`.
     mutating func reconnect(_ first: Int, _ second: Int, at time: UInt64) {
         connectedFrom[link(first, second)] = time
         connectedFrom[link(second, first)] = time
@@ -26,13 +26,13 @@ struct SimulatedNetwork {
 
     mutating func cutOneWay(from sender: Int, to receiver: Int) { cut.insert(link(sender, receiver)) }
 
-    /// Nothing is cut between the two.
+    /// Removes any cut between the two nodes, in both directions.
     mutating func join(_ first: Int, _ second: Int) {
         cut.remove(link(first, second))
         cut.remove(link(second, first))
     }
 
-    /// No message passes between a node that is `inside` and one that is not.
+    /// Cuts all links between the nodes that satisfy `inside` and the rest.
     mutating func split(inside: (Int) -> Bool) {
         for first in 0..<nodes {
             for second in 0..<nodes where inside(first) != inside(second) { cutOneWay(from: first, to: second) }

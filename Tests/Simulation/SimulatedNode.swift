@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// One process on one machine.
+/// A simulated machine and the node process that runs on it.
 final class SimulatedNode {
     let id: NodeID
     let clock: SimulatedClock
@@ -15,27 +15,27 @@ final class SimulatedNode {
     var machine: RegisterMachine
     var served = ServedState<LogIndex>()
     var lastDurableChange = LogIndex.zero
-    /// The newest durable change that any process of this node has served.
+    /// The index of the newest durable change that any process of this node has served.
     var newestServedChange = LogIndex.zero
     var isUp = false
-    /// Its disk failed: nothing is written any more, and the process is about to end.
+    /// Whether the disk has failed. The process writes nothing more and is about to exit.
     var hasFailed = false
-    /// Its disk is damaged: it refuses to start until a person does something.
+    /// Whether the node refuses to start because its disk is corrupted, which only an operator could fix.
     var isLost = false
-    /// Its process has ended and left its lease in force for the next one, which gets `continuation`.
+    /// Whether the process has exited for an upgrade, leaving its lease and `resumeState` to the next process.
     var isBeingReplaced = false
     var continuation: Continuation?
-    /// Stopped, as by SIGSTOP: events wait, time goes on.
+    /// Whether the process is stopped, as by SIGSTOP. Its events are deferred while time continues.
     var isPaused = false
     var waiting: [Simulation.Event] = []
-    /// Counts the starts, so that events of a former process are known as such.
+    /// The number of starts so far, which identifies stale events of an earlier process.
     var boot = 0
-    /// Counts the wake-ups that were asked for; only the newest counts.
+    /// The number of wake-ups scheduled so far. Only the most recent one is valid.
     var wakeNumber = 0
     var diskFreeAt: UInt64 = 0
-    /// The core's, since its last turn; it may run out meanwhile.
+    /// The core's lease as of its last turn, which may have expired since.
     var lease: Lease?
-    /// As of the end of its last turn.
+    /// The core's membership as of the end of its last turn.
     var membership: Membership
     var snapshotIndex = LogIndex.zero
     var snapshotUnderWay = false

@@ -1,46 +1,46 @@
 import Posix
 import Raft
 
-/// A whole cluster in one thread, from one seed, over the real core: network, disks, clocks, processes and clients
-/// are simulated. Two runs of a plan do exactly the same.
+/// A deterministic, single-threaded simulation of a cluster of real Raft cores. The network, disks, clocks, processes
+/// and clients are simulated, and two runs of the same plan are identical.
 package struct Simulation {
     enum Event {
         case deliver(Message, from: NodeID, to: NodeID)
-        /// The core's deadline, or a turn that was put off.
+        /// The core's deadline has arrived, or a deferred turn is due.
         case wake(NodeID, boot: Int, number: Int)
         case written(NodeID, boot: Int)
         case snapshotWritten(NodeID, boot: Int)
         case crash(NodeID, boot: Int, SimulatedDisk.Crash)
         case restart(NodeID)
-        /// Another process takes the place of the node's present one.
+        /// A new process replaces the node's current one.
         case replace(NodeID, boot: Int)
         case resume(NodeID)
         case noticeDeath(of: NodeID, by: NodeID, boot: Int)
         case withdrawLease(Term, NodeID, boot: Int)
         case fault
         case heal
-        /// Time for a client's operation.
+        /// A client issues its next read or write.
         case operate
         case propose(ProposalID, RegisterCommand)
         case read(ReadID, at: NodeID, boot: Int)
         case endOfFaults
     }
 
-    /// How a run ended and what it covered.
+    /// The result and coverage of one run.
     package struct Outcome: Sendable {
         package var seed: UInt64
-        /// What was violated; nil for a good run.
+        /// A description of the violated invariant, or nil if the run passed.
         package var violation: String?
-        /// Equal for equal runs.
+        /// A hash of the run's states, which is equal for identical runs.
         package var fingerprint: UInt64
         package var coverage: Coverage
-        /// The last events, when the run was recorded.
+        /// The most recent events, if the run was recorded.
         package var transcript: [String]
     }
 
     let plan: Plan
     var random: RandomSource
-    /// True time, in nanoseconds since the beginning.
+    /// The true time, in nanoseconds since the start of the simulation.
     var time: UInt64 = 0
     var queue = EventQueue<Event>()
     var nodes: [SimulatedNode]
@@ -67,7 +67,7 @@ package struct Simulation {
         trace = Trace(isRecording: recording)
     }
 
-    /// Runs the plan of a seed, and where it fails once more for a transcript.
+    /// Runs the plan for a seed. If the run fails, it is repeated to record a transcript.
     package static func outcome(ofSeed seed: UInt64) -> Outcome {
         var simulation = Simulation(Plan(seed: seed))
         let outcome = simulation.run()
@@ -76,7 +76,7 @@ package struct Simulation {
         return recorded.run()
     }
 
-    /// Runs the whole plan, or until an invariant is violated.
+    /// Runs the plan to its end or until an invariant is violated.
     package mutating func run() -> Outcome {
         for position in nodes.indices { start(position) }
         queue.schedule(.operate, at: draw(plan.operationGap))
@@ -126,6 +126,6 @@ package struct Simulation {
 }
 
 extension NodeID {
-    /// Where a simulated node stands among the others.
+    /// The zero-based index of this node in the simulation's arrays.
     var position: Int { Int(number) - 1 }
 }

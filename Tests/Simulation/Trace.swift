@@ -1,9 +1,9 @@
-/// What happened: as a fingerprint always, as readable lines when recording.
+/// The record of a run: always a fingerprint, and also readable lines if recording is on.
 struct Trace {
     private static let lineLimit = 4000
 
     let isRecording: Bool
-    /// FNV-1a over everything noted.
+    /// An FNV-1a hash of all numbers passed to `addToFingerprint`.
     private(set) var fingerprint: UInt64 = 0xCBF2_9CE4_8422_2325
     private(set) var lines: [String] = []
 

@@ -1,6 +1,6 @@
 import Raft
 
-/// Messages as a transcript shows them: short, one line each.
+/// Formats messages as one-line summaries for transcripts.
 extension Message {
     package var brief: String {
         switch self {

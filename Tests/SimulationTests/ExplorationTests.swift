@@ -3,12 +3,12 @@ import Simulation
 import Testing
 
 @Suite struct ExplorationTests {
-    /// As many as the environment's `GWNODE_STATES` says; fewer by default where the build is slow.
+    /// The maximum number of states to explore, from `GWNODE_STATES`. The default is lower in debug builds.
     private static var states: Int {
         getenv("GWNODE_STATES").flatMap { Int(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 3000 : 60_000)
     }
 
-    /// Three nodes, one election timeout, one proposal: every order there is.
+    /// Explores every interleaving of three nodes with one election timeout and one proposal.
     @Test(.enabled(if: !_isDebugAssertConfiguration(), "some 180,000 states: an optimised build only"))
     func oneElectionAndOneProposalOfThreeNodesIsSafeInEveryOrder() {
         var exploration = Exploration(nodes: 3, stateLimit: 250_000)

@@ -5,7 +5,7 @@ import Testing
 @Suite struct SimulationTests {
     private static let shards: UInt64 = 4
 
-    /// As many as the environment's `GWNODE_SEEDS` says; fewer by default where the build is slow.
+    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower in debug builds.
     private static var seeds: UInt64 {
         getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 40 : 1000)
     }
@@ -23,7 +23,7 @@ import Testing
         print("a \(Self.shards)th of \(Self.seeds) seeds: \(coverage)")
     }
 
-    /// A simulator that does nothing finds nothing.
+    /// Guards against a simulation that passes only because it exercises nothing.
     @Test func seedsCoverWhatTheyAreMeantTo() {
         var coverage = Coverage()
         for seed in UInt64(1)...20 { coverage += Simulation.outcome(ofSeed: seed).coverage }

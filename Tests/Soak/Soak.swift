@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Simulation
 
-/// Simulates cluster after cluster: `soak [--first SEED] [--seeds COUNT] [--seconds LIMIT]`. The first violation ends
-/// it with status 1, the seed and a transcript; the same seed always shows the same.
+/// Runs the simulation for consecutive seeds: `soak [--first SEED] [--seeds COUNT] [--seconds LIMIT]`. At the first
+/// violation, it prints a transcript and the seed and exits with status 1. A seed always reproduces the same run.
 @main
 enum Soak {
     static func main() {

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What befalls nodes and network.
+/// Injects node and network faults.
 extension SpreadSimulation {
     mutating func start(_ position: Int) {
         nodes[position].start(seed: random.next(), knowing: known(position), at: time)
@@ -106,7 +106,7 @@ extension SpreadSimulation {
         schedule(.start(position), in: 1_000_000...longest)
     }
 
-    /// The guard of a process that ended has taken everything off, and tells the others.
+    /// The guard of a crashed process removes all addresses and notifies the other nodes.
     mutating func release(_ position: Int, _ seed: UInt64, _ lease: Lease?, _ isBorrowed: Bool) {
         guard nodes[position].releaseAll(of: seed), let lease else { return }
         for other in nodes.indices where other != position && chance(800) {
@@ -116,9 +116,10 @@ extension SpreadSimulation {
         }
     }
 
-    // MARK: Replacement of processes
+    // MARK: Process replacement
 
-    /// Gives it up where the addresses would not outlast it, like an upgrade.
+    /// Starts to replace the node's process. Like a real upgrade, it is abandoned if the node's leases and grants would
+    /// not outlast the pause.
     mutating func replace(_ position: Int) {
         let node = nodes[position]
         guard node.outlastsPause(at: time) else {
@@ -146,9 +147,9 @@ extension SpreadSimulation {
         turn(position)
     }
 
-    // MARK: Members
+    // MARK: Membership
 
-    /// Adds one that never was a member, or removes one for good; at least three voters stay.
+    /// Adds a node that has never been a member, or removes one permanently. At least three voters remain.
     private mutating func changeMembers(_ victim: Int) {
         guard let leader = nodes.firstIndex(where: { $0.process == .runs && $0.core.role == .leader }) else { return }
         let status = nodes[leader].core.status

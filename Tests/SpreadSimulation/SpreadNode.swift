@@ -2,10 +2,10 @@ import Posix
 import Raft
 import VirtualIP
 
-/// A machine whose kernel answers on an address until the end that it was told, whatever its processes do.
+/// A simulated kernel gate that keeps each address open until its expiry time, regardless of what the processes do.
 final class GatedMachine: VirtualIPProvider {
     private(set) var ends: [IPAddress: Instant] = [:]
-    /// No address can be taken off by itself.
+    /// If true, releasing an address that is held fails.
     var isJammed = false
 
     var fence: Fence { .kernel }
@@ -26,44 +26,44 @@ final class GatedMachine: VirtualIPProvider {
     func clear() { ends = [:] }
 }
 
-/// One gateway and what outlives its process.
+/// A simulated gateway node, including the state that outlives its process.
 struct SpreadNode {
     enum Process: Equatable {
         case none, runs, stopped
-        /// Consensus has ended for good in one process, and not begun in the next one.
+        /// The old process has stopped consensus permanently, and the new one has not started it yet.
         case isReplaced
     }
 
     let id: NodeID
     private let clockStart: UInt64
-    /// Local nanoseconds in a million of true ones.
+    /// The local nanoseconds that pass per million true nanoseconds.
     private let rate: UInt64
 
     var core: Raft
     private(set) var loans = Loans()
     private var spreading = Spreading(calm: SpreadSimulation.calm)
     private var machine = GatedMachine()
-    /// What processes left whose guards have not acted yet, or never will.
+    /// The gates of crashed processes whose guards did not remove the addresses. These stay open until they expire.
     private var remains: [GatedMachine] = []
     private var keeper: VirtualIPManager?
     private(set) var durable: RecoveredState
     private var deserted: Set<IPAddress> = []
-    /// Counts what ran consensus here.
+    /// Increases whenever consensus starts or stops on this node, which identifies stale events.
     private(set) var boot = 0
-    /// As whom the node borrows.
+    /// The core's seed, which is also the boot ID under which the node borrows addresses.
     private(set) var seed: UInt64 = 0
     private(set) var lastLease: Lease?
     private(set) var lastShare = AddressShare.all
     private(set) var deadline = Instant.distantFuture
     private(set) var resigns = false
-    /// Others may not be told yet that this lease is given up.
+    /// The term of a surrendered lease that cannot be reported as released until all addresses are removed.
     private var surrendered: Term?
     private let addresses: [IPAddress]
     var process = Process.none
     var pauses = false
-    /// Since when something keeps the node from holding addresses; nil when nothing does.
+    /// The time since which the node has been unable to hold addresses, or nil if it can hold them.
     var unableSince: UInt64?
-    /// Who told this leader, in which term, that it can hold nothing, and still can not.
+    /// The peers that told this leader that they cannot hold addresses and still cannot, with the term of each report.
     var unable: [NodeID: Term] = [:]
     var proposals: UInt64 = 0
     var wakes = 0
@@ -96,9 +96,9 @@ struct SpreadNode {
 
     // MARK: Processes
 
-    /// `known`: the state of the snapshot that is on the disk.
+    /// Starts a new process. `initialLoans` is the state in the snapshot on disk.
     mutating func start(seed: UInt64, knowing known: Loans, at time: UInt64) {
-        // A new process's guard takes off what a former one left.
+        // The new process's guard removes any addresses that an earlier process left.
         remains = []
         machine = GatedMachine()
         keeper = VirtualIPManager(provider: machine)
@@ -106,7 +106,7 @@ struct SpreadNode {
         begin(seed: seed, knowing: known, continuing: nil, at: time)
     }
 
-    /// A process takes the former one's place, and goes on with its guard.
+    /// Starts a process that replaces the previous one and keeps its guard.
     mutating func succeed(seed: UInt64, knowing known: Loans, continuing: Continuation?, at time: UInt64) {
         begin(seed: seed, knowing: known, continuing: continuing, at: time)
         if continuing != nil { self.seed = core.status.lending.boot }
@@ -128,7 +128,7 @@ struct SpreadNode {
         if let snapshot = durable.snapshot { core.applied(through: snapshot.index, at: now(at: time)) }
     }
 
-    /// Another process is about to run consensus.
+    /// Stops consensus in this process, so that a new process can take over.
     mutating func suspend() {
         process = .isReplaced
         boot += 1
@@ -141,7 +141,7 @@ struct SpreadNode {
         waiting = []
     }
 
-    /// The guard is gone, too: the kernel goes on until the end that it knows.
+    /// Simulates the death of the guard as well: the kernel keeps the addresses open until they expire.
     mutating func orphan() {
         let left = GatedMachine()
         for (address, end) in machine.ends { left.claim(address, until: end) }
@@ -150,7 +150,7 @@ struct SpreadNode {
         keeper = nil
     }
 
-    /// False when another process has done it already.
+    /// Removes the addresses of a crashed process. Returns false if a newer process has already done so.
     mutating func releaseAll(of seed: UInt64) -> Bool {
         guard self.seed == seed, process == .none else { return false }
         machine.clear()
@@ -199,7 +199,7 @@ struct SpreadNode {
         core.leaseWithdrawn(term, at: now(at: time))
     }
 
-    /// What the host of a node does at the end of each turn; returns what it proposes.
+    /// Does the host's work at the end of a turn and returns the loan changes to propose.
     mutating func turn(at time: UInt64) -> [LoanChange] {
         let now = now(at: time)
         guard let keeper else { return [] }
@@ -220,7 +220,8 @@ struct SpreadNode {
         return plan.changes
     }
 
-    /// Whether all that this node holds and lends lasts long enough for another process to take its place.
+    /// Returns whether everything that this node holds and lends stays valid long enough for a new process to take
+    /// over.
     func outlastsPause(at time: UInt64) -> Bool {
         let raft = core.status
         let least = now(at: time) + SpreadSimulation.timing.pause / 2

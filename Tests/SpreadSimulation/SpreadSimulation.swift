@@ -2,16 +2,16 @@ import Posix
 import Raft
 import VirtualIP
 
-/// A cluster that spreads addresses, in one thread and from one seed: the real core, the real decisions and the real
-/// keeper of addresses, over a simulated network, disks, clocks, guards and kernel gates. Nodes crash, are stopped, cut
-/// off, replaced by another process, added and removed, and write snapshots.
+/// A deterministic, single-threaded simulation of a cluster that spreads virtual addresses. It runs the real Raft core,
+/// spreading logic and address manager over a simulated network, disks, clocks, guards and kernel gates. Nodes crash,
+/// pause, are partitioned, upgraded, added and removed, and take snapshots.
 package struct SpreadSimulation {
     static let timing: Timing = {
         var timing = Timing.lan
         timing.pause = .milliseconds(160)
         return timing
     }()
-    /// So little of the log is kept that who was away needs a snapshot.
+    /// Retains so few log entries that a node that was down needs a snapshot.
     static let limits: Limits = {
         var limits = Limits()
         limits.retainedEntries = 2
@@ -20,7 +20,7 @@ package struct SpreadSimulation {
     static let calm = Nanoseconds.milliseconds(100)
     static let faultyTime: UInt64 = 1_500_000_000
     static let recovery: UInt64 = 5_000_000_000
-    /// Applied entries between two snapshots of a node.
+    /// The number of entries that a node applies between two snapshots.
     private static let snapshotEvery: UInt64 = 12
 
     enum Event {
@@ -39,7 +39,7 @@ package struct SpreadSimulation {
         case heal
     }
 
-    /// What the guard of a process that is gone tells the others.
+    /// The notice that the guard of a crashed process sends to the other nodes.
     enum Notice {
         case leader(Term)
         case borrower(boot: UInt64)
@@ -52,11 +52,12 @@ package struct SpreadSimulation {
     var sequence: UInt64 = 0
     var queue: [(at: UInt64, number: UInt64, event: Event)] = []
     var nodes: [SpreadNode]
-    /// Those from here on begin without being members.
+    /// The number of initial members. Nodes at this index and above start outside the cluster.
     let founders: Int
     var cuts: Set<Int> = []
     var isFaulty = true
-    /// What entries and snapshots mean, by the number that is all of their bytes.
+    /// The proposed loan changes. A log entry contains only an index into this array, and a snapshot only an index into
+    /// `states`.
     private var changes: [LoanChange] = []
     private var states: [Loans] = []
     private let lost: Int
@@ -86,7 +87,8 @@ package struct SpreadSimulation {
         self.random = random
     }
 
-    /// Nil for a good run. Without recovery only what is never allowed is looked for, in a quarter of the time.
+    /// Returns a description of the violation, or nil if the run passed. If `recovers` is false, the run skips the
+    /// recovery and checks only safety, in a quarter of the time.
     package mutating func run(recovers: Bool = true) -> String? {
         let end = Self.faultyTime + (recovers ? Self.recovery : 0)
         for position in nodes.indices { start(position) }
@@ -190,7 +192,7 @@ package struct SpreadSimulation {
         }
     }
 
-    /// The answer to a heartbeat says whether a node would hold addresses.
+    /// Records that a heartbeat reply has told the leader that its sender cannot hold addresses.
     private mutating func noteInability(of sender: Int, at leader: Int, _ message: Message, _ sentAt: UInt64) {
         guard case .heartbeatReply(let reply) = message, reply.term == nodes[leader].core.term,
             let since = nodes[sender].unableSince, sentAt >= since
@@ -272,7 +274,7 @@ package struct SpreadSimulation {
         writeSnapshot(position)
     }
 
-    /// At once, and only of what is durable anyhow.
+    /// Takes a snapshot if one is due. The write is instantaneous, so it covers only entries that are already durable.
     private mutating func writeSnapshot(_ position: Int) {
         let (core, durable) = (nodes[position].core, nodes[position].durable)
         guard core.applied.number >= core.snapshotIndex.number + Self.snapshotEvery,
@@ -284,7 +286,7 @@ package struct SpreadSimulation {
         nodes[position].keep(snapshot, at: time)
     }
 
-    /// What a process knows before its log.
+    /// Returns the loans in the node's snapshot, which a new process knows before it replays its log.
     func known(_ position: Int) -> Loans {
         nodes[position].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? Loans()
     }

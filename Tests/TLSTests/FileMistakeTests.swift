@@ -3,7 +3,7 @@ import Posix
 import TLS
 import Testing
 
-/// What the operator is told of a file that is no certificate, or no key, in PEM.
+/// Tests the error messages for files that do not contain a PEM certificate or key.
 @Suite struct FileMistakeTests {
     private func fault(certificate text: [UInt8]) -> String {
         do throws(TLSFailure) {
@@ -73,7 +73,7 @@ import Testing
         #expect(reversed.contains("in the wrong order: number 2 matches the key"), "\(reversed)")
         let mixed = try #require(try read(own.text + own.text))
         #expect(mixed.contains("certificate 2 did not sign certificate 1"))
-        // The mark that some editors put in front.
+        // Some editors prepend a UTF-8 byte order mark.
         #expect(try read([0xef, 0xbb, 0xbf] + own.text) == nil)
         let stranger = try CertificateAuthority.make(name: "two", days: 1).authority.certificate.text
         #expect(try read(stranger)?.hasSuffix("the key does not match the certificate") == true)
@@ -85,7 +85,7 @@ import Testing
         defer { remove(path) }
         let before = FileFingerprint(path)
         #expect(before == FileFingerprint(path))
-        // The clock of files ticks every few milliseconds.
+        // File timestamps advance only every few milliseconds.
         repeat { chmod(path, 0o600) } while FileFingerprint(path) == before && !Task.isCancelled
         #expect(before != FileFingerprint(path))
     }

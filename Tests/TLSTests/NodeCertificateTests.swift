@@ -3,10 +3,10 @@ import Posix
 import TLS
 import Testing
 
-/// The files of a node's certificate, as operators get them wrong.
+/// Tests loading a node's certificate files, including common operator mistakes.
 @Suite
 struct NodeCertificateTests {
-    /// A directory with the files of node 1.
+    /// A temporary directory with the CA certificate and the certificate and key of node 1.
     private final class Directory {
         let path: String
         let authority: CertificateAuthority

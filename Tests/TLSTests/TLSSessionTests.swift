@@ -1,10 +1,10 @@
 import TLS
 import Testing
 
-/// Two ends of a secured connection, with the wire in between in the test's hands.
+/// Tests both ends of a TLS connection in memory. The test moves the bytes between them.
 @Suite
 struct TLSSessionTests {
-    /// One end: what it received, and why it gave up.
+    /// One end of a TLS connection, with the plaintext that it received and the error that ended it.
     private final class End {
         let session: TLSSession
         var received: [UInt8] = []
@@ -33,7 +33,7 @@ struct TLSSessionTests {
         }
     }
 
-    /// Carries bytes to and fro until there are none; returns all that was on the wire.
+    /// Moves bytes in both directions until neither end has output. Returns all bytes that crossed the wire.
     @discardableResult
     private func exchange(_ client: End, _ server: End, atATime count: Int = 1 << 20) -> [UInt8] {
         var wire: [UInt8] = []
@@ -119,7 +119,7 @@ struct TLSSessionTests {
     }
 }
 
-/// An authority and what it signs.
+/// A certificate authority that issues node certificates and builds TLS contexts from them.
 struct Authority {
     let authority: CertificateAuthority
 

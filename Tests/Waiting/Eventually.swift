@@ -1,9 +1,9 @@
 import Glibc
 import Posix
 
-/// The first answer of `condition`, asked again and again; nil when the time is over.
+/// Polls `condition` and returns its first non-nil result, or nil on timeout.
 ///
-/// A question that takes long is asked less often, as it takes the processors from what it waits for.
+/// A slow condition is polled less often, because it takes CPU time from the work that it waits for.
 package func eventually<Answer>(
     within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () throws -> Answer?
 ) rethrows -> Answer? {
@@ -17,7 +17,7 @@ package func eventually<Answer>(
     }
 }
 
-/// Whether `condition` comes to hold within twenty seconds.
+/// Returns whether `condition` becomes true within 20 seconds.
 package func becomesTrue(every pauseMilliseconds: Int32 = 1, _ condition: () throws -> Bool) rethrows -> Bool {
     try eventually(within: .seconds(20), every: pauseMilliseconds) { try condition() ? true : nil } ?? false
 }

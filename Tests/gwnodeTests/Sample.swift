@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Gateway
 
-/// Status documents as a node sends them.
+/// Sample status documents, decoded from the JSON that a node sends.
 enum Sample {
     static func healthy() throws -> StatusDocument {
         try decode(

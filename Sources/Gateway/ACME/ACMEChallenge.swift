@@ -1,16 +1,16 @@
-/// The proof that this gateway serves a name, as an ACME server asks for it.
+/// An ACME challenge that the gateway responds to in order to prove control of a domain name (RFC 8555 section 8).
 package struct ACMEChallenge: Equatable, Sendable {
-    /// The raw value is the name in RFC 8555 and RFC 8737.
+    /// The challenge type. The raw value is its name in RFC 8555 or RFC 8737.
     package enum Kind: String, Hashable, Sendable, CaseIterable {
-        /// By an answer to a request at port 80.
+        /// The ACME server validates the name with an HTTP request to port 80.
         case http = "http-01"
-        /// By the certificate of a handshake at port 443.
+        /// The ACME server validates the name by checking the certificate of a TLS handshake on port 443.
         case tls = "tls-alpn-01"
     }
 
     package var kind: Kind
     package var token: String
-    /// What is shown. It is no secret.
+    /// The key authorization that the gateway presents to the ACME server (RFC 8555 section 8.1). It is not secret.
     package var authorization: String
 
     package init(kind: Kind, token: String, authorization: String) {
@@ -19,16 +19,17 @@ package struct ACMEChallenge: Equatable, Sendable {
         self.authorization = authorization
     }
 
-    /// Of a token, as RFC 8555 section 8.1 has it.
+    /// Returns true if the text is a well-formed challenge token: 1 to 256 base64url characters (RFC 8555 section 8.1).
     static func isToken(_ text: String) -> Bool {
         1...256 ~= text.utf8.count
             && text.utf8.allSatisfy { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: "_") }
     }
 
-    /// By which nodes tell each other that they show it.
+    /// A hash of the key authorization. Nodes report the hash to each other to confirm that they serve this challenge.
     package var mark: UInt64 { StableHash.hash(authorization) }
 
-    /// Shows it to whoever asks for it over HTTP. A route of one host would keep the host's requests from others.
+    /// The route that serves the key authorization for http-01. It applies to every host, because a route for a single
+    /// host would stop that host's other requests from reaching the routes for all hosts.
     fileprivate var route: Route {
         var route = Route(
             name: "acme-challenge", paths: ["/.well-known/acme-challenge/\(token)"], pathType: .exact, everyHost: true,
@@ -39,7 +40,8 @@ package struct ACMEChallenge: Equatable, Sendable {
 }
 
 extension GatewayConfiguration {
-    /// The same with the answer to a challenge.
+    /// Returns the configuration with a route added for an http-01 challenge, or unchanged for any other challenge or
+    /// nil.
     package func answering(_ challenge: ACMEChallenge?) -> GatewayConfiguration {
         guard let challenge, challenge.kind == .http else { return self }
         var configuration = self

@@ -1,23 +1,22 @@
 import Posix
 import TLS
 
-/// Why there is no certificate from an authority, and what helps.
+/// The reason why a certificate could not be obtained from an ACME server, with a hint for the operator.
 package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
-    /// The authority itself can not be asked.
+    /// The HTTP request to the ACME server failed without a response.
     case unreachable(HTTPCallFailure)
     case refused(ACMEProblem, retryAfter: Nanoseconds?)
-    /// It did not find what it was to find under the name.
+    /// The ACME server could not validate control of the domain name.
     case unproven(ACMEProblem)
-    /// The authority offers none that this gateway can answer.
+    /// The ACME server offers no challenge type that this gateway can respond to.
     case noChallenge(offered: [String])
     case needsExternalAccount
-    /// Its answer is not of RFC 8555.
+    /// The response of the ACME server does not conform to RFC 8555.
     case unexpected(String)
     case unusable(TLSFailure)
-    /// It did not come to an end, and goes on another time.
+    /// The order did not complete in time. A later attempt resumes it.
     case timedOut
 
-    /// What is wrong.
     package var description: String {
         switch self {
         case .unreachable(let failure): "cannot reach the ACME server: \(failure)"
@@ -31,7 +30,6 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What helps.
     package var help: String {
         switch self {
         case .unreachable(let failure):
@@ -54,13 +52,13 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
     fileprivate static let reachability =
         "let the DNS records of the name point to this cluster only, and the internet reach its port 80 or 443"
 
-    /// For how long the authority wants not to be asked.
+    /// The delay that the ACME server requested with `Retry-After`, if any.
     package var pause: Nanoseconds? {
         if case .refused(_, let pause) = self { return pause }
         return nil
     }
 
-    /// Whether nothing can come of the order any more.
+    /// Whether the error is fatal to the ACME order, so that the next attempt must create a new order.
     package var endsOrder: Bool {
         switch self {
         case .refused(let problem, _): !problem.kind.isPassing
@@ -70,7 +68,7 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
     }
 }
 
-/// An error that an ACME server reports (RFC 8555, section 6.7, and RFC 7807).
+/// A problem document in which an ACME server reports an error (RFC 8555 section 6.7, RFC 7807).
 package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertible {
     package var type: String?
     package var detail: String?
@@ -88,10 +86,10 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
             badSignatureAlgorithm, caa, compound, connection, dns, externalAccountRequired, incorrectResponse,
             invalidContact, malformed, orderNotReady, rateLimited, rejectedIdentifier, serverInternal, tls,
             unauthorized, unsupportedContact, unsupportedIdentifier, userActionRequired
-        /// None that RFC 8555 has.
+        /// An error type that RFC 8555 does not define.
         case other
 
-        /// Nil where the kind alone tells nothing.
+        /// A fix to suggest to the operator, or nil if the error type alone does not suggest one.
         fileprivate var help: String? {
             switch self {
             case .dns, .connection, .tls, .incorrectResponse, .unauthorized: ACMEFailure.reachability
@@ -107,7 +105,7 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
             }
         }
 
-        /// The same order can succeed later.
+        /// Whether a retry of the same ACME order can succeed later.
         fileprivate var isPassing: Bool { self == .rateLimited || self == .serverInternal || self == .badNonce }
     }
 
@@ -115,13 +113,13 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
         let prefix = "urn:ietf:params:acme:error:"
         guard let type, type.hasPrefix(prefix) else { return (status ?? 0) >= 500 ? .serverInternal : .other }
         let kind = Kind(rawValue: String(type.dropFirst(prefix.count))) ?? .other
-        // A compound problem is what its first part is.
+        // A compound problem is classified by its first subproblem.
         return kind == .compound ? subproblems?.first?.kind ?? kind : kind
     }
 
     package var description: String {
         let text = detail ?? subproblems?.first?.detail ?? type ?? "HTTP status \(status ?? 0)"
-        // It goes into logs, and onto terminals.
+        // The server's text reaches logs and terminals, so truncate it and replace control characters.
         return String(text.unicodeScalars.prefix(Self.shownScalars).map { $0.value < 0x20 ? " " : Character($0) })
     }
 

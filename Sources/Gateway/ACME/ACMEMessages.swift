@@ -2,7 +2,7 @@ import COpenSSL
 import FoundationEssentials
 import TLS
 
-/// What an authority and its clients say to each other (RFC 8555, section 7).
+/// The JSON objects that an ACME client and server exchange (RFC 8555 section 7).
 enum ACMEMessages {
     struct Directory: Decodable {
         struct Terms: Decodable {
@@ -66,7 +66,7 @@ enum ACMEMessages {
     }
 
     static func encode(_ message: some Encodable) -> [UInt8] {
-        // Texts, numbers and lists of them can always be written.
+        // The messages contain only strings, numbers and arrays, so encoding cannot fail.
         (try? JSONEncoder().encode(message)).map { [UInt8]($0) } ?? []
     }
 }

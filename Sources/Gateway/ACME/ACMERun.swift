@@ -1,10 +1,11 @@
 import Posix
 import TLS
 
-/// Gets one certificate from an authority (RFC 8555): says what to do next, and takes what came of it. It has no clock and no
-/// sockets, and any node can go on with the order of another one.
+/// The state machine that obtains one certificate from an ACME server (RFC 8555). The caller performs `step` and
+/// reports the result. The state machine has no clock and no sockets, and any node can resume an order that another
+/// node started.
 package struct ACMERun {
-    /// What an authority gave to a customer, to bind an account to.
+    /// The credentials that a CA issues to a customer for external account binding (RFC 8555 section 7.3.4).
     package struct ExternalAccount: Equatable, Sendable {
         package var id: String
         package var key: [UInt8]
@@ -15,16 +16,16 @@ package struct ACMERun {
         }
     }
 
-    /// What is wanted, and of whom.
+    /// The name to certify, the ACME server to use, and the keys for one certificate order.
     package struct Wish {
         package var name: String
         package var directory: WebAddress
         package var email: String?
         package var externalAccount: ExternalAccount?
-        /// Those that can be answered, the best first.
+        /// The challenge types that the gateway can respond to, in order of preference.
         package var challenges: [ACMEChallenge.Kind]
         package var accountKey: PrivateKey
-        /// That of the certificate.
+        /// The private key of the certificate being ordered.
         package var key: PrivateKey
 
         package init(
@@ -42,16 +43,17 @@ package struct ACMERun {
     }
 
     package enum Step {
-        /// To be sent; `receive` takes what comes of it. All others but the last two go on with `proceed`.
+        /// Send this HTTP request and pass the result to `receive`. After every other step except `issued` and
+        /// `failed`, call `proceed`.
         case ask(HTTPCall)
-        /// Save this address of the account. The next leader needs it.
+        /// Persist this account URL, which the next leader needs.
         case keepAccount(String)
-        /// The same of the order.
+        /// Persist this order URL, so that the next leader can resume the order.
         case keepOrder(String)
-        /// Every node has to show this before the authority looks.
+        /// Make every node serve this challenge before the ACME server validates it.
         case show(ACMEChallenge)
         case wait(until: Instant)
-        /// The certificate in PEM, followed by those of its issuers.
+        /// The issued certificate in PEM, followed by its issuer chain.
         case issued([UInt8])
         case failed(ACMEFailure)
     }
@@ -61,7 +63,7 @@ package struct ACMERun {
     }
 
     private enum Limit {
-        /// Of good nonces that are refused in a row.
+        /// The maximum number of consecutive `badNonce` errors to retry. A server may reject even a valid nonce.
         static let refusedNonces = 20
         static let nonceBytes = 512
         static let run = Nanoseconds.seconds(600)
@@ -76,19 +78,21 @@ package struct ACMERun {
     private var order: String?
     private var directory: ACMEMessages.Directory?
     private var request = Request.directory
-    /// The request to send once there is a nonce, or after a pause.
+    /// The request to send once a nonce has arrived or the polling interval has passed.
     private var next = Request.directory
     private var nonce: String?
     private var refusedNonces = 0
     private var state: ACMEMessages.Order?
     private var challengeAddress = ""
-    /// The authority has been told to look.
+    /// Whether the ACME server has been asked to validate the challenge.
     private var isAnnounced = false
     private var isProven = false
 
+    /// Starts or resumes the issuance of a certificate.
+    ///
     /// - Parameters:
-    ///   - account: as the authority knows it; nil before it does.
-    ///   - order: one that was begun; nil to begin one.
+    ///   - account: The account URL, or nil to register an account.
+    ///   - order: The URL of an order to resume, or nil to create an order.
     package init(_ wish: Wish, account: String?, order: String?, at now: Instant) {
         self.wish = wish
         self.account = account
@@ -97,7 +101,7 @@ package struct ACMERun {
         step = .ask(HTTPCall(.get, wish.directory))
     }
 
-    /// After `.keepAccount`, `.keepOrder`, `.show` and `.wait`, once that is done.
+    /// Continues after the caller has completed a `.storeAccount`, `.storeOrder`, `.publishChallenge` or `.wait` step.
     package mutating func proceed(at now: Instant) {
         switch step {
         case .keepAccount: ask(.order)
@@ -108,10 +112,10 @@ package struct ACMERun {
         }
     }
 
-    /// What was issued can not be used.
+    /// Fails the issuance. The caller uses this if the issued certificate turns out to be unusable.
     package mutating func giveUp(_ failure: ACMEFailure) { step = .failed(failure) }
 
-    /// After `.ask`.
+    /// Handles the result of the HTTP request of a `.send` step.
     package mutating func receive(_ result: Result<HTTPAnswer, HTTPCallFailure>, at now: Instant) {
         guard case .ask = step else { return }
         let answer: HTTPAnswer
@@ -140,12 +144,12 @@ package struct ACMERun {
             (account, order) = (nil, nil)
             return ask(.account)
         }
-        // Another node has told it to look already.
+        // Another node has already asked the ACME server to validate this challenge.
         if request == .challenge, problem.kind == .malformed {
             isAnnounced = true
             return wait(for: .authorization, answer, at: now)
         }
-        // An order that was begun long ago may be forgotten.
+        // The ACME server may have deleted an old order that is being resumed, so create a new one.
         if request == .orderStatus, state == nil, answer.status < 500, problem.kind != .rateLimited {
             order = nil
             return ask(.order)
@@ -190,7 +194,7 @@ package struct ACMERun {
         }
     }
 
-    /// Does what the state of the order asks for.
+    /// Chooses the next step from the status of the ACME order.
     private mutating func follow(_ answer: HTTPAnswer? = nil, at now: Instant) {
         guard let state else { return ask(.orderStatus) }
         switch state.status {
@@ -200,7 +204,7 @@ package struct ACMERun {
         case .processing: wait(for: .orderStatus, answer, at: now)
         case .valid: ask(.certificate)
         case .invalid, .deactivated, .expired, .revoked:
-            // One that was begun before may have run out.
+            // A resumed order may simply have expired, so create a new one.
             guard isAnnounced || state.error != nil else {
                 (order, self.state) = (nil, nil)
                 return ask(.order)
@@ -297,7 +301,7 @@ package struct ACMERun {
         guard let text, isAddress(text), let address = WebAddress(text) else { return fail("an address is missing") }
         let message = try SignedMessage(
             payload, to: text, nonce: nonce ?? "", key: wish.accountKey, account: request == .account ? nil : account)
-        // Each is good for one request.
+        // A nonce is valid for only one request.
         nonce = nil
         step = .ask(
             HTTPCall(

@@ -1,7 +1,7 @@
 import Posix
 import TLS
 
-/// The key that an authority gave to a customer, in a file.
+/// Reads the HMAC key for ACME external account binding from a file.
 package enum ExternalAccountKey {
     private static let limit = 4096
 

@@ -2,7 +2,7 @@ import COpenSSL
 import FoundationEssentials
 import TLS
 
-/// A JSON Web Signature in the form that ACME takes (RFC 7515, section 7.2.2).
+/// A JSON Web Signature in the flattened JSON serialization that ACME requires (RFC 7515 section 7.2.2).
 struct SignedMessage: Encodable {
     var protected: String
     var payload: String
@@ -16,9 +16,11 @@ struct SignedMessage: Encodable {
         var kid: String?
     }
 
+    /// Signs an ACME request with the account key.
+    ///
     /// - Parameters:
-    ///   - payload: nil only reads.
-    ///   - account: its address; nil while the authority does not know it.
+    ///   - payload: The request body, or nil for a POST-as-GET request.
+    ///   - account: The account URL, or nil if the account is not registered yet.
     init(
         _ payload: [UInt8]?, to address: String, nonce: String, key: PrivateKey, account: String?
     ) throws(TLSFailure) {
@@ -29,7 +31,8 @@ struct SignedMessage: Encodable {
         signature = Base64.url.encode(try key.signature(of: Array("\(protected).\(self.payload)".utf8)))
     }
 
-    /// Says that the holder of an account elsewhere wants one with `key` (RFC 8555, section 7.3.4).
+    /// Creates the external account binding that ties the ACME account key `key` to an existing account at the CA (RFC
+    /// 8555 section 7.3.4).
     init(binding key: PrivateKey, to account: ACMERun.ExternalAccount, address: String) {
         protected = Base64.url.encode(ACMEMessages.encode(Header(alg: "HS256", url: address, kid: account.id)))
         payload = Base64.url.encode(ACMEMessages.encode(PublicKeyDocument(key)))
@@ -42,9 +45,9 @@ struct SignedMessage: Encodable {
     }
 }
 
-/// A public key as RFC 7517 has it.
+/// A P-256 public key as a JSON Web Key (RFC 7517).
 struct PublicKeyDocument: Encodable {
-    // In the order in which a thumbprint has them.
+    // The members are in the lexicographic order that a JWK thumbprint uses.
     var crv = "P-256"
     var kty = "EC"
     var x: String
@@ -56,7 +59,7 @@ struct PublicKeyDocument: Encodable {
         y = Base64.url.encode(Array(point.suffix(point.count / 2)))
     }
 
-    /// RFC 7638.
+    /// The base64url-encoded SHA-256 thumbprint of the key (RFC 7638).
     var thumbprint: String {
         let text = Array(#"{"crv":"\#(crv)","kty":"\#(kty)","x":"\#(x)","y":"\#(y)"}"#.utf8)
         var digest = [UInt8](repeating: 0, count: 32)

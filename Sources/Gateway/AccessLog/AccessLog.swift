@@ -3,8 +3,9 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Writes the lines of all workers to one file, on a thread of its own: neither a slow disk nor a reader that stops
-/// holds up a worker. What the queues do not hold is dropped, counted, and said in the event log.
+/// Writes the access log lines of all workers to one file. It runs on a dedicated thread, so that neither a slow disk
+/// nor a stalled pipe reader blocks a worker. Lines that do not fit in a worker's queue are dropped, counted and
+/// reported in the event log.
 final class AccessLog: Sendable {
     private static let reportPause = Nanoseconds.seconds(10)
 
@@ -13,7 +14,7 @@ final class AccessLog: Sendable {
     private let options: AccessLogOptions
     private let isReopenWanted = Atomic<Bool>(false)
     private let isStopping = Atomic<Bool>(false)
-    /// Lines that could not be written.
+    /// The number of lines that were dequeued but could not be written to the file.
     private let lostLines = Atomic<UInt64>(0)
     private let thread = Mutex<Thread?>(nil)
 
@@ -27,16 +28,16 @@ final class AccessLog: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Lines that were dropped or could not be written.
+    /// The total number of lines that were dropped from a full queue or could not be written.
     var droppedLines: UInt64 { queues.reduce(lostLines.load(ordering: .relaxed)) { $0 + $1.dropped } }
 
-    /// Opens the file again by its path, after what was logged so far is written: for whoever renames it.
+    /// Reopens the log file by path, for log rotation. Lines that are already queued go to the old file first.
     func reopen() {
         isReopenWanted.store(true, ordering: .releasing)
         signal.wake()
     }
 
-    /// Writes what is there and ends. The workers must have ended.
+    /// Writes the remaining lines and stops the writer thread. All workers must have stopped before this call.
     func stop() {
         isStopping.store(true, ordering: .releasing)
         signal.wake()
@@ -109,11 +110,11 @@ final class AccessLog: Sendable {
     }
 }
 
-/// What the lines are written to.
+/// The open destination of the access log: a regular file, a pipe or standard output.
 private struct AccessLogFile {
     let name: String
     private let descriptor: Int32
-    /// Writes to a regular file do not wait for a reader.
+    /// True for a regular file, where a write never has to wait for a reader.
     private let isRegular: Bool
 
     init(_ destination: AccessLogOptions.Destination) throws(SystemError) {
@@ -130,7 +131,8 @@ private struct AccessLogFile {
         isRegular = fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
-    /// To open a pipe for writing alone waits for its reader. This way it holds the first lines until one comes.
+    /// Returns the access mode for `open`. A FIFO is opened read-write, because opening it write-only needs a reader.
+    /// This way the FIFO buffers the first lines until a reader attaches.
     private static func access(to path: String) -> Int32 {
         var status = stat()
         return stat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO ? O_RDWR : O_WRONLY
@@ -140,13 +142,14 @@ private struct AccessLogFile {
         if descriptor != STDOUT_FILENO { _ = Glibc.close(descriptor) }
     }
 
-    /// - Returns: how many lines, or rests of lines, could not be written. Without a reader it waits until
-    ///   `givesUp`.
+    /// Writes log lines. If the destination is a full pipe, waits for its reader until `shouldAbort` returns true.
+    ///
+    /// - Returns: The number of lines, including partial ones, that could not be written.
     func write(_ bytes: UnsafeRawBufferPointer, unless givesUp: () -> Bool) -> Int {
         var rest = bytes
         while !rest.isEmpty {
             if !isRegular && !waitForReader(givesUp) { return lines(in: rest) }
-            // What a pipe that has room takes without waiting.
+            // A writable pipe accepts PIPE_BUF bytes without blocking.
             let count = isRegular ? rest.count : min(rest.count, Int(PIPE_BUF))
             let written = Glibc.write(descriptor, rest.baseAddress!, count)
             if written < 0 && (errno == EINTR || errno == EAGAIN) { continue }

@@ -1,7 +1,7 @@
 import Posix
 
-/// What is kept of a request until its end. It lies in front of a buffer of `textBytes`, which has the texts, escaped
-/// already.
+/// The data about one request that is kept until its access log line is written. The entry is followed in memory by a
+/// buffer of `textCapacity` bytes, which holds its strings in escaped form.
 struct AccessLogEntry {
     static let textBytes = 2432
     private static let lineLimit = 1024
@@ -12,17 +12,17 @@ struct AccessLogEntry {
 
     private let base: UnsafeMutableRawPointer
     let startedAt: Instant
-    /// 499 until there is an answer: the client went away before.
+    /// The response status. It stays 499 if the client disconnects before there is a response.
     var status: UInt16 = 499
-    /// The response came to its end, and all of it is with the kernel or waits for it.
+    /// True if the response is complete and all of it has been handed to the kernel or is queued for sending.
     var isComplete = false
-    /// Of the response's body, whoever made it, without its framing; through a tunnel, all to the client.
+    /// The size of the response body without its framing, for both proxied and local responses. For a tunnel, it counts
+    /// all bytes sent to the client.
     var bytes: UInt64 = 0
-    /// Why there was no complete response of a backend.
+    /// The reason why the client did not get a complete response from a backend.
     var failure: ExchangeAnswer?
-    /// Two backends got the request.
     var isHedged = false
-    /// The one of the last attempt, or of the one that answered, nil when there was none.
+    /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
     var backend: SocketAddress?
     private(set) var line = 0..<0
     private(set) var host = 0..<0
@@ -44,7 +44,7 @@ struct AccessLogEntry {
         return block.bindMemory(to: AccessLogEntry.self, capacity: 1)
     }
 
-    /// Makes a new entry of memory that `allocate` gave.
+    /// Initializes a fresh entry in memory that came from `allocate`.
     static func reset(_ entry: UnsafeMutablePointer<AccessLogEntry>, startedAt: Instant) {
         let texts = UnsafeMutableRawPointer(entry) + MemoryLayout<AccessLogEntry>.stride
         entry.initialize(to: AccessLogEntry(base: texts, startedAt: startedAt))
@@ -54,12 +54,13 @@ struct AccessLogEntry {
         UnsafeRawBufferPointer(start: base + range.lowerBound, count: range.count)
     }
 
-    /// The head as it was parsed: the path is the one that backends get.
+    /// Copies the logged parts of a parsed request head into the entry. The logged path is the one that backends
+    /// receive.
     mutating func take(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ trace: RequestTrace, _ format: AccessLogFormat, _ parts: AccessLogParts
     ) {
-        // Up to the version the request line is what lies in front of the first field.
+        // Rebuild the request line from its parsed parts, starting with the end offset of the request target.
         let target = head.hasQuery ? head.query.end : head.isAsterisk ? head.methodName.end + 2 : head.path.end
         let start = end
         add(head.methodName.range, of: source, format, AccessLogEntry.lineLimit / 4)
@@ -69,7 +70,7 @@ struct AccessLogEntry {
         } else {
             let path = head.path.start..<(head.hasQuery ? target : head.path.end)
             if head.hasQuery && head.query.start != head.path.end + 1 {
-                // Dot segments were resolved, which left a gap behind the path.
+                // Removing dot segments left a gap between the path and the query, so copy the two separately.
                 add(head.path.range, of: source, format, AccessLogEntry.lineLimit / 2)
                 add("?")
                 add(head.query.range, of: source, format, AccessLogEntry.lineLimit / 4)
@@ -115,7 +116,7 @@ struct AccessLogEntry {
         consumer = piece(0..<name.count, of: name, format, AccessLogEntry.consumerLimit)
     }
 
-    /// A request line that was not understood: what came of it.
+    /// Copies the raw first line of a request whose head could not be parsed.
     mutating func takeRefused(_ source: UnsafeRawBufferPointer, _ format: AccessLogFormat) {
         let count = source.firstIndex { $0 == .carriageReturn || $0 == .lineFeed } ?? source.count
         line = piece(0..<count, of: source, format, AccessLogEntry.lineLimit)

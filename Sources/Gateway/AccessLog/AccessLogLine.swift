@@ -1,11 +1,10 @@
 import Glibc
 import Posix
 
-/// Puts the lines of the log together.
 enum AccessLogLine {
     static let maximumBytes = 4096
 
-    /// Returns the bytes of `buffer`, which has `maximumBytes`, that the line takes.
+    /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
     static func write(
         _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ stamp: AccessLogStamp,
         _ content: AccessLogContent, into buffer: UnsafeMutableRawBufferPointer
@@ -51,7 +50,7 @@ enum AccessLogLine {
         if entry.bytes > 0 { output.write(decimal: entry.bytes) } else { output.write("-") }
     }
 
-    /// An empty text is a hyphen, as in the logs of the web servers.
+    /// Writes one string of the entry, or a hyphen if the string is empty, as web servers do in their logs.
     private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadOutput) {
         if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
     }
@@ -98,7 +97,7 @@ enum AccessLogLine {
         output.write("}")
     }
 
-    /// `start` ends with the quote in front of the text.
+    /// Writes one string member of the JSON line. `start` holds the key, the colon and the opening quote.
     private static func writeJSON(
         _ start: StaticString, _ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadOutput
     ) {
@@ -114,7 +113,8 @@ enum AccessLogLine {
         output.write("\"")
     }
 
-    /// Null when the response is a backend's, and complete. With the fault of a message behind it.
+    /// Writes the JSON member `reason`: null for a complete response from a backend, otherwise the failure reason,
+    /// followed by the HTTP error if a message was malformed.
     private static func writeReason(_ failure: ExchangeAnswer?, _ output: inout HeadOutput) {
         guard let failure, let reason = failure.failure else { return output.write("\"reason\":null") }
         output.write("\"reason\":\"")
@@ -126,7 +126,7 @@ enum AccessLogLine {
         output.write("\"")
     }
 
-    /// With six digits behind the point.
+    /// Writes the duration in seconds with six decimal places.
     private static func writeSeconds(_ duration: Nanoseconds, _ output: inout HeadOutput) {
         let microseconds = duration.count / 1000
         output.write(decimal: microseconds / 1_000_000)

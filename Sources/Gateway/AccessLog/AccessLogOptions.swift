@@ -1,14 +1,13 @@
-/// Where a node writes a line for each request, and how.
 package struct AccessLogOptions: Equatable, Sendable {
     package enum Destination: Equatable, Sendable {
-        /// Appended to, and opened again when asked.
+        /// A file that is opened for appending and can be reopened on request, for log rotation.
         case file(path: String)
         case standardOutput
     }
 
     package var destination: Destination
     package var content: AccessLogContent
-    /// Bytes that may wait to be written, for each worker: a power of two. A line that finds no room is dropped and
+    /// The capacity of each worker's log queue, which must be a power of two. A line that does not fit is dropped and
     /// counted.
     package var queueBytes: Int
 
@@ -20,13 +19,13 @@ package struct AccessLogOptions: Equatable, Sendable {
     }
 }
 
-/// Which requests are logged, and what of them.
+/// Selects which requests appear in the access log and what is logged about them.
 package struct AccessLogContent: Equatable, Sendable {
     package var format: AccessLogFormat
-    /// Of a line of the format `json`, in their order. The other formats have their own.
+    /// The fields of a JSON log line, in order. The other formats have fixed fields.
     package var fields: [AccessLogField]
-    /// The share of the successful requests that are logged, 0…100. All are whose answer was an error or did not come to
-    /// its end.
+    /// The percentage of successful requests that are logged, from 0 to 100. Error responses and incomplete responses
+    /// are always logged.
     package var successPercent: Int
 
     package init(
@@ -40,13 +39,13 @@ package struct AccessLogContent: Equatable, Sendable {
     package static let standard = AccessLogContent(format: .combined)
 }
 
-/// A field of a JSON line. The raw value is its name there and in node files.
+/// A field of a JSON access log line. The raw value is its name in the line and in the node configuration file.
 package enum AccessLogField: String, Hashable, Sendable, CaseIterable {
     case time, client, request, host, status, bytes, complete, seconds, backend, hedged, referer, userAgent, requestId,
         traceId, consumer, reason
 }
 
-/// What an entry has to keep of a request for its line.
+/// The optional parts of a request that an access log entry must capture for the configured format.
 struct AccessLogParts: OptionSet {
     let rawValue: UInt8
     static let host = AccessLogParts(rawValue: 1 << 0)
@@ -70,12 +69,13 @@ struct AccessLogParts: OptionSet {
     }
 }
 
-/// The raw value is the name in files.
+/// The line format of the access log. The raw value is its name in configuration files.
 package enum AccessLogFormat: String, Hashable, Sendable, CaseIterable {
-    /// The Common Log Format of the web servers, and behind it the backend and the seconds that the request took.
+    /// The Common Log Format, followed by the backend address and the request duration in seconds.
     case common
-    /// The same with the fields Referer and User-Agent before those two.
+    /// The Combined Log Format (with Referer and User-Agent), followed by the backend address and the request duration
+    /// in seconds.
     case combined
-    /// One JSON object a line.
+    /// One JSON object per line.
     case json
 }

@@ -1,14 +1,14 @@
 import Posix
 import Synchronization
 
-/// Whole lines on their way from one worker to the writer: a ring of bytes with one thread at each end.
+/// A single-producer, single-consumer ring buffer that carries complete log lines from one worker to the writer thread.
 final class AccessLogQueue: @unchecked Sendable {
     private let capacity: Int
     private let base: UnsafeMutableRawPointer
-    /// Bytes ever put in, by the worker, and taken out, by the writer.
+    /// `head` counts all bytes that the worker has ever enqueued, and `tail` all bytes that the writer has ever
+    /// dequeued.
     private let head = Atomic<Int>(0)
     private let tail = Atomic<Int>(0)
-    /// Lines that found no room.
     private let droppedLines = Atomic<UInt64>(0)
     private let signal: AccessLogSignal
 
@@ -22,7 +22,7 @@ final class AccessLogQueue: @unchecked Sendable {
 
     var dropped: UInt64 { droppedLines.load(ordering: .relaxed) }
 
-    /// Only the worker calls this.
+    /// Appends a log line, or drops it if the queue is full. Only the owning worker may call this.
     func put(_ line: UnsafeRawBufferPointer) {
         let start = head.load(ordering: .relaxed)
         let used = start - tail.load(ordering: .acquiring)
@@ -31,7 +31,8 @@ final class AccessLogQueue: @unchecked Sendable {
         let first = min(line.count, capacity - offset)
         (base + offset).copyMemory(from: line.baseAddress!, byteCount: first)
         if first < line.count { base.copyMemory(from: line.baseAddress! + first, byteCount: line.count - first) }
-        // In one order with the writer's going to sleep: it sees the line, or this sees that it sleeps.
+        // Sequential consistency prevents a lost wakeup: either the writer sees this line, or this thread sees that the
+        // writer is asleep.
         head.store(start + line.count, ordering: .sequentiallyConsistent)
         let isHalfFull = used <= capacity / 2 && used + line.count > capacity / 2
         signal.lineIsThere(isUrgent: isHalfFull)
@@ -39,8 +40,10 @@ final class AccessLogQueue: @unchecked Sendable {
 
     var isEmpty: Bool { head.load(ordering: .sequentiallyConsistent) == tail.load(ordering: .relaxed) }
 
-    /// Hands all that is there to `body`, in one or two parts that end with a line. Only the writer calls this.
-    /// - Returns: whether there was anything.
+    /// Passes all queued log lines to `body`, in two parts if the ring buffer wraps around. Only the writer thread may
+    /// call this.
+    ///
+    /// - Returns: False if the queue was empty.
     func take(_ body: (UnsafeRawBufferPointer) -> Void) -> Bool {
         let end = head.load(ordering: .acquiring)
         var start = tail.load(ordering: .relaxed)
@@ -56,10 +59,10 @@ final class AccessLogQueue: @unchecked Sendable {
     }
 }
 
-/// Wakes the writer. It looks by itself every `pause` while there is much to write, so that a busy worker makes no
-/// system call a line.
+/// Wakes the access log's writer thread. While lines keep arriving, the writer polls every `batchIntervalMilliseconds`
+/// instead, so that a busy worker does not make a system call per line.
 final class AccessLogSignal: Sendable {
-    /// Between two batches.
+    /// How long the log writer waits between two batches while lines keep arriving.
     static let pauseMilliseconds: Int32 = 20
 
     private let isAsleep = Atomic<Bool>(false)
@@ -80,7 +83,8 @@ final class AccessLogSignal: Sendable {
         event.signal()
     }
 
-    /// The writer is about to wait for `descriptor` without end.
+    /// Announces that the log writer is about to block on `descriptor` without a timeout, so that the next line wakes
+    /// it.
     func fallAsleep() { isAsleep.store(true, ordering: .sequentiallyConsistent) }
 
     func awake() {

@@ -1,7 +1,8 @@
 import Glibc
 import Posix
 
-/// The second in which a line is written, in UTC: `22/Nov/2026:13:07:05 +0000`, in JSON `2026-11-22T13:07:05Z`.
+/// The preformatted UTC timestamp of an access log line, to the second: `22/Nov/2026:13:07:05 +0000`, or
+/// `2026-11-22T13:07:05Z` in JSON.
 struct AccessLogStamp {
     private var text = InlineArray<26, UInt8>(repeating: 0)
     private var count = 0

@@ -1,11 +1,13 @@
 import Posix
 
-/// Bytes of clients as they may stand in a log: none of them can end a line or a quoted text, or drive a terminal.
+/// Escapes client-supplied bytes for the access log, so that they cannot end a line or a quoted string, or inject
+/// terminal control sequences.
 enum AccessLogText {
     private static let mark: StaticString = "..."
 
-    /// Writes `bytes` escaped into `target`; what does not fit is replaced by three points.
-    /// - Returns: the number of bytes written.
+    /// Writes `bytes` to `target` in escaped form. Text that does not fit is replaced by an ellipsis.
+    ///
+    /// - Returns: The number of bytes written.
     static func write(
         _ bytes: UnsafeRawBufferPointer, as format: AccessLogFormat, into target: UnsafeMutableRawBufferPointer
     ) -> Int {
@@ -25,13 +27,14 @@ enum AccessLogText {
         return end
     }
 
-    /// Visible ASCII and space, but neither quote nor backslash.
+    /// Returns true if the byte needs no escaping: visible ASCII or a space, but not a double quote or a backslash.
     @inline(__always)
     private static func isPlain(_ byte: UInt8) -> Bool {
         byte &- 0x20 < 0x5f && byte != UInt8(ascii: "\"") && byte != UInt8(ascii: "\\")
     }
 
-    /// `\xHH` as web servers write it; in JSON `\u00HH`, which takes bytes as Latin-1: they need not be UTF-8.
+    /// Writes a byte as `\xHH`, as web servers do, or as `\u00HH` in JSON. JSON treats the bytes as Latin-1 because
+    /// they may not be valid UTF-8.
     private static func escape(
         _ byte: UInt8, _ format: AccessLogFormat, into target: UnsafeMutableRawBufferPointer, at start: Int,
         _ room: Int

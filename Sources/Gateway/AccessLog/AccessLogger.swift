@@ -1,12 +1,13 @@
 import Posix
 
-/// One worker's end of the access log. It allocates only when more requests than ever before are under way.
+/// The per-worker front end of the access log. Entries are pooled, so it allocates only when the number of requests in
+/// flight reaches a new peak.
 struct AccessLogger: ~Copyable {
     private let content: AccessLogContent
     private let parts: AccessLogParts
-    /// Draws the successful requests that are logged.
+    /// Samples the successful requests that are logged.
     private var random: RandomSource
-    /// Nil when nothing is logged.
+    /// The queue to the writer thread, or nil if access logging is disabled.
     private let queue: AccessLogQueue?
     private var free: [UnsafeMutablePointer<AccessLogEntry>] = []
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
@@ -14,7 +15,6 @@ struct AccessLogger: ~Copyable {
     private var stamp: AccessLogStamp
     private var stampUntil = Instant.zero
 
-    /// Free entries kept for reuse; more go back to the allocator.
     private static let spareEntries = 1024
 
     init(_ queue: AccessLogQueue?, _ content: AccessLogContent, seed: UInt64) {
@@ -34,7 +34,6 @@ struct AccessLogger: ~Copyable {
     @inline(__always)
     var isOn: Bool { queue != nil }
 
-    /// Keeps what the log says of a request.
     mutating func begin(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trace: RequestTrace,
         now: Instant
@@ -44,12 +43,11 @@ struct AccessLogger: ~Copyable {
         return entry
     }
 
-    /// Keeps who asks.
     func note(_ consumer: UnsafeRawBufferPointer, in entry: UnsafeMutablePointer<AccessLogEntry>) {
         if parts.contains(.consumer) { entry.pointee.take(consumer: consumer, content.format) }
     }
 
-    /// The same for a request whose head could not be read; `source` may be empty.
+    /// Starts the log entry for a request whose head could not be parsed. `source` may be empty.
     mutating func beginRefused(
         _ source: UnsafeRawBufferPointer, now: Instant
     ) -> UnsafeMutablePointer<AccessLogEntry> {
@@ -58,7 +56,7 @@ struct AccessLogger: ~Copyable {
         return entry
     }
 
-    /// Writes the line, if it is wanted, and lets go of the entry.
+    /// Writes the entry's log line unless sampling skips it, and releases the entry.
     mutating func end(_ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant) {
         if isWanted(entry) { write(entry, client: client, now: now) }
         if free.count < AccessLogger.spareEntries { free.append(entry) } else { entry.deallocate() }

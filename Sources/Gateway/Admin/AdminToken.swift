@@ -2,20 +2,21 @@ import CLinux
 import Glibc
 import Posix
 
-/// The secret that clients of the admin API show, from a file that only its owner can read.
+/// The bearer token that admin API clients present. It is read from a file that only its owner can read.
 package struct AdminToken: Equatable, Sendable {
-    /// In bytes. Shorter ones could be guessed.
+    /// The allowed token lengths in bytes. A shorter token could be guessed.
     package static let lengths = 16...512
 
     package let text: String
 
-    /// Nil unless `text` is visible ASCII of an acceptable length, so that it can stand in a header field.
+    /// Returns nil unless `text` has an allowed length and consists of visible ASCII, so that it is valid in a header
+    /// field.
     package init?(_ text: String) {
         guard Self.lengths.contains(text.utf8.count), text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else { return nil }
         self.text = text
     }
 
-    /// Reads a file that holds the token and nothing else but blanks around it.
+    /// Reads the token from a file that contains nothing else except surrounding whitespace.
     package init(file path: String, allowsPipes: Bool = false) throws(AdminTokenError) {
         let bytes: [UInt8]
         var status = stat()
@@ -31,14 +32,15 @@ package struct AdminToken: Equatable, Sendable {
         self = token
     }
 
-    /// Root may give it to a group, such as that of the packaged service, which owns no files of its own.
+    /// Returns whether only the file's owner has access. A file that root owns may also be readable by a group, such as
+    /// that of the packaged service, which owns no files itself.
     private static func isSecret(_ status: stat) -> Bool {
         let isGiven = status.st_uid == 0 && status.st_gid != 0
         return status.st_mode & (isGiven ? 0o037 : 0o077) == 0
     }
 
-    /// Whether an Authorization field shows this token (RFC 6750, section 2.1). Takes as long whatever is wrong with
-    /// the shown one, so that it can not be found byte by byte.
+    /// Returns whether an `Authorization` value carries this token (RFC 6750, section 2.1). The comparison takes
+    /// constant time, so that the token cannot be guessed byte by byte.
     package func isShown(by authorization: String?) -> Bool {
         guard let authorization, authorization.utf8.count > Self.scheme.utf8.count,
             authorization.prefix(Self.scheme.count).lowercased() == Self.scheme
@@ -53,7 +55,6 @@ package struct AdminToken: Equatable, Sendable {
     private static let scheme = "bearer "
 }
 
-/// Why a token file is not used.
 package enum AdminTokenError: Error, Equatable, Sendable, CustomStringConvertible {
     case system(SystemError)
     case readableByOthers(String, mode_t)

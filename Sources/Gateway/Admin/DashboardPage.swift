@@ -1,18 +1,21 @@
 import Dashboard
 
-/// The page at `/` of the admin address: its markup, style and script in one, with nothing from elsewhere.
+/// The dashboard at `/` of the admin address: a single HTML page with inline style and script and no external
+/// resources.
 enum DashboardPage {
     private static let markup = String(cString: dashboard_html())
     private static let style = String(cString: dashboard_css())
     private static let script = String(cString: dashboard_js())
 
-    /// `nonce` (of letters and digits) marks the style and script that are ours, for `contentPolicy`.
+    /// Renders the page. The alphanumeric `nonce` marks the inline style and script that the Content Security Policy
+    /// allows.
     static func html(nonce: String) -> String {
         markup.replacing("{{style}}", with: style).replacing("{{script}}", with: script)
             .replacing("{{nonce}}", with: nonce)
     }
 
-    /// Nothing is loaded, run, embedded or sent elsewhere but what this page is (CSP level 3).
+    /// Returns a Content Security Policy (level 3) that allows only the page's own style and script and same-origin
+    /// requests, and forbids framing.
     static func contentPolicy(nonce: String) -> String {
         [
             "default-src 'none'", "script-src 'nonce-\(nonce)'", "style-src 'nonce-\(nonce)'", "connect-src 'self'",

@@ -1,8 +1,8 @@
 import Posix
 
-/// Percent-encoding of one part of a target (RFC 3986, section 2.1).
+/// Percent-encodes and decodes a single URL component (RFC 3986, section 2.1).
 package enum PercentEncoding {
-    /// Leaves unreserved characters as they are.
+    /// Percent-encodes every byte of `text` except unreserved characters.
     package static func encode(_ text: String) -> String {
         text.utf8.reduce(into: "") { result, byte in
             let scalar = Unicode.Scalar(byte)
@@ -22,7 +22,7 @@ package enum PercentEncoding {
         }
     }
 
-    /// Nil when an escape is broken or the result is not UTF-8.
+    /// Returns nil if an escape is malformed or the decoded bytes are not UTF-8.
     static func decode(_ text: some StringProtocol) -> String? {
         var bytes: [UInt8] = []
         var rest = text.utf8[...]

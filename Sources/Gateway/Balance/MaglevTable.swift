@@ -1,10 +1,11 @@
 import Posix
 
-/// Consistent hashing with an even spread and one array access a lookup (Eisenbud et al., "Maglev", NSDI 2016,
-/// section 3.4). The same choices in any order give the same table on every node, so a client keeps its backend
-/// when another gateway takes over; one choice more or less moves few of the others' slots.
+/// Consistent hashing with an even spread and one array access per lookup (Eisenbud et al., "Maglev", NSDI 2016,
+/// section 3.4). The same backends, in any order, give the same table on every node, so a client keeps its backend when
+/// another gateway takes over. Adding or removing a backend moves few of the other backends' slots.
 package enum MaglevTable {
-    /// A prime, at least about 100 slots a choice, so that shares are within one per cent of the weights.
+    /// Returns a prime table size with about 100 slots or more per backend, so that shares are within 1 % of the
+    /// weights.
     package static func size(choices: Int) -> Int {
         if choices <= 10 { return 1021 }
         if choices <= 40 { return 4093 }
@@ -12,11 +13,11 @@ package enum MaglevTable {
         return 65521
     }
 
-    /// A slot table of indices into `keys`. A choice takes slots in proportion to its weight; weight 0 takes none.
-    /// Empty when all weights are 0.
+    /// Builds the lookup table, whose entries are indices into `keys`. Each backend gets slots in proportion to its
+    /// weight, and none for weight 0. The table is empty if all weights are 0.
     package static func build(keys: [UInt64], weights: [Int]) -> [UInt16] {
         precondition(keys.count == weights.count && keys.count <= Int(UInt16.max), "one weight a key, 65,535 at most")
-        // Turns are taken in the order of the keys, so that the order in the configuration does not matter.
+        // Backends claim slots in key order, so that their order in the configuration does not matter.
         let order = keys.indices.filter { weights[$0] > 0 }.sorted { keys[$0] < keys[$1] }
         guard let highest = weights.max(), highest > 0 else { return [] }
         let size = size(choices: order.count)
@@ -40,8 +41,8 @@ package enum MaglevTable {
         return table
     }
 
-    /// The permutation of slots in which one choice claims them: offset + k × skip, which visits all as the size
-    /// is prime.
+    /// The order in which one backend claims table slots: offset + k × skip. The sequence visits every slot because the
+    /// table size is prime.
     private struct Walk {
         private var slot: Int
         private let skip: Int

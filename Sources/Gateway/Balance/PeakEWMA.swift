@@ -1,16 +1,16 @@
 import Glibc
 import Posix
 
-/// How long a backend takes to answer: an exponentially weighted moving average that a slow answer raises at once and
-/// fast ones lower slowly, as in Finagle's "peak EWMA". What is not renewed loses weight, so that a backend that was slow
-/// is tried again.
+/// A backend's response latency as an exponentially weighted moving average, like Finagle's "peak EWMA". A slow
+/// response raises the average at once, and fast ones lower it gradually. The average also decays without new samples,
+/// so a backend that was slow is eventually tried again.
 package struct PeakEWMA: Sendable {
-    /// In which an observation loses all but 37 % of its weight.
+    /// The time constant of the average: after this time a sample retains 37 % of its weight.
     package static let decay = Nanoseconds.seconds(10)
 
-    /// At `observedAt`.
+    /// The average latency as of `observedAt`.
     package var nanoseconds: Double
-    /// Zero before the first observation.
+    /// The time of the latest sample, or zero if there is none yet.
     package var observedAt: Instant
 
     package init(nanoseconds: Double = 0, observedAt: Instant = .zero) {
@@ -25,14 +25,14 @@ package struct PeakEWMA: Sendable {
         observedAt = now
     }
 
-    /// What one more request would wait for, with `active` ones under way: in nanoseconds, to be compared. A backend
-    /// that has not answered yet gets one request, and is then avoided until it answers.
+    /// Estimates the latency of one more request, in nanoseconds, with `active` requests in flight. The value is only
+    /// meant for comparing backends. A backend without samples gets one request and is then avoided until it responds.
     package func cost(active: Int, at now: Instant) -> Double {
         guard observedAt != .zero else { return active <= 0 ? 0 : PeakEWMA.unknown * Double(active) }
         return nanoseconds * PeakEWMA.weight(after: now - observedAt) * Double(max(0, active) + 1)
     }
 
-    /// An hour.
+    /// The cost of each in-flight request at a backend without latency samples: one hour, in nanoseconds.
     private static let unknown = 3.6e12
 
     private static func weight(after time: Nanoseconds) -> Double {

@@ -1,13 +1,12 @@
 import Posix
 
-/// How a backend that came back gets more and more of its requests, so that cold caches and compilers are not met by all
-/// of them at once.
+/// Ramps up traffic to a recovered backend, so that its cold caches and JIT compilers do not get the full load at once.
 package enum SlowStart {
-    /// Of its share it gets a tenth at first.
     private static let firstPercent = 10
 
-    /// Whether a backend that came back `elapsed` ago takes a request that would be its turn. By chance, and so with
-    /// every algorithm; with one that draws from the client's own number always the same clients are first.
+    /// Decides whether a backend that recovered `elapsed` ago accepts a request for which the balancer picked it. The
+    /// decision is random, so it works with every algorithm. If `random` is seeded from the client's hash, the same
+    /// clients are always admitted first.
     package static func takes(
         after elapsed: Nanoseconds, of length: Nanoseconds, _ random: inout RandomSource
     ) -> Bool {

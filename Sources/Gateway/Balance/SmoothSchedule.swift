@@ -1,13 +1,15 @@
-/// The order in which smooth weighted round robin visits the choices: each appears in proportion to its weight,
-/// and the visits of one choice are spread as evenly as can be (nginx's algorithm: raise every current weight by
-/// its own weight, take the highest, lower it by the sum).
+/// The schedule of nginx's smooth weighted round robin. Each backend appears in proportion to its weight, spread as
+/// evenly as possible: every step adds each backend's weight to its current weight, picks the highest, and subtracts
+/// the sum of all weights from it.
 ///
-/// The whole period is computed ahead, so that picking is one step of a shared cursor.
+/// The whole period is precomputed, so a pick only advances a shared cursor.
 package enum SmoothSchedule {
-    /// A longer period is shortened by scaling the weights down; shares then err by less than one visit a period.
+    /// The maximum length of a schedule. Weights that need more are scaled down, which changes each share by less than
+    /// one pick per period.
     package static let maximumPeriod = 4096
 
-    /// The period as indices into `weights`; a weight of 0 is never visited. Empty when all are 0.
+    /// Returns one period of the schedule as indices into `weights`. An index with weight 0 never appears, so the
+    /// result is empty if all weights are 0.
     package static func period(weights: [Int]) -> [UInt16] {
         let scaled = fitted(weights)
         let total = scaled.reduce(0, +)
@@ -23,8 +25,8 @@ package enum SmoothSchedule {
         }
     }
 
-    /// The weights divided by their greatest common divisor, then scaled to fit the maximum period. No weight
-    /// above 0 falls to 0.
+    /// Divides the weights by their greatest common divisor and scales them to fit `maximumPeriod`. A positive weight
+    /// never becomes 0.
     private static func fitted(_ weights: [Int]) -> [Int] {
         let divisor = weights.reduce(0, greatestCommonDivisor)
         guard divisor > 0 else { return weights }

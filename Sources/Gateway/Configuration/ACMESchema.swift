@@ -1,5 +1,4 @@
 extension Schema where Value == ACMESettings {
-    /// The `acme` object of a listener's `tls`.
     static let acmeSettings = object(
         .optional("email", .emailAddress, "Address for messages of the ACME server. Default: none."),
         .optional(

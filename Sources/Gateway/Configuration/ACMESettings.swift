@@ -1,9 +1,9 @@
-/// From whom a listener's certificates come, and for which names.
+/// The ACME server that issues a listener's certificates, and the names to certify.
 package struct ACMESettings: Equatable, Sendable {
-    /// What an authority gave to a customer.
+    /// The credentials that a CA issues to a customer for external account binding.
     package struct ExternalAccount: Equatable, Sendable {
         package var id: String
-        /// A file of each node with the key in Base64url.
+        /// The path of a file, present on every node, that holds the base64url-encoded HMAC key.
         package var key: String
 
         package init(id: String, key: String) {
@@ -12,13 +12,13 @@ package struct ACMESettings: Equatable, Sendable {
         }
     }
 
-    /// Where the authority tells of certificates that are about to expire.
+    /// The contact address to which the CA sends notices such as expiry warnings.
     package var email: String?
-    /// Nil: `standardDirectory`.
+    /// The directory URL of the ACME server, or nil for `defaultDirectory`.
     package var directory: String?
-    /// Empty: the hosts of the routes.
+    /// The host names to certify. If the list is empty, the hosts of the listener's routes are used.
     package var names: [String]
-    /// A file with the certificates of those who sign the directory's; nil: whom the system believes.
+    /// The path of a file with the CA certificates that verify the ACME server, or nil for the system's trust store.
     package var authority: String?
     package var externalAccount: ExternalAccount?
 
@@ -36,7 +36,7 @@ package struct ACMESettings: Equatable, Sendable {
     package static let standardDirectory = "https://acme-v02.api.letsencrypt.org/directory"
 }
 
-/// A name for which the cluster gets a certificate, and from whom.
+/// A host name for which the cluster obtains a certificate, together with the ACME server that issues it.
 package struct ManagedName: Sendable {
     package var name: String
     package var directory: String
@@ -50,9 +50,10 @@ package struct ManagedName: Sendable {
 }
 
 extension GatewayConfiguration {
-    /// The names for which the cluster gets certificates; one that several listeners have belongs to the first of them.
+    /// Returns the names for which the cluster obtains ACME certificates. If several listeners have the same name, the
+    /// first listener's settings apply.
     ///
-    /// A directory that everybody uses is never asked for names that are nobody's on the internet.
+    /// The default ACME server is public, so it is never asked for names that are not public.
     package func managedNames() -> [ManagedName] {
         var known: Set<String> = []
         var managed: [ManagedName] = []
@@ -66,7 +67,7 @@ extension GatewayConfiguration {
         return Array(managed.prefix(ManagedCertificates.Limit.names))
     }
 
-    /// Of the certificates that a listener gets.
+    /// Returns the host names for which a listener gets ACME certificates.
     package func names(of listener: Listener, _ settings: ACMESettings) -> [String] {
         if !settings.names.isEmpty {
             return settings.directory == nil ? settings.names.filter(Self.isPublicName) : settings.names
@@ -75,7 +76,8 @@ extension GatewayConfiguration {
         return Set(hosts.compactMap(\.exactName).filter(Self.isPublicName)).sorted()
     }
 
-    /// Whether somebody can own it on the internet (RFC 6761, RFC 2606, RFC 8375).
+    /// Returns true if the name can be registered in the public DNS, unlike special-use and private names (RFC 6761,
+    /// RFC 2606, RFC 8375).
     static func isPublicName(_ name: String) -> Bool {
         let labels = name.split(separator: ".", omittingEmptySubsequences: false)
         guard labels.count > 1, let last = labels.last, !name.contains("_") else { return false }
@@ -87,7 +89,7 @@ extension GatewayConfiguration {
         return !reserved.contains(last) && !examples.contains(labels.suffix(2).joined(separator: "."))
     }
 
-    /// How this gateway can prove that it is the server of a name, the best way first.
+    /// The ACME challenge types that the configured listeners can respond to, in order of preference.
     package var answerableChallenges: [ACMEChallenge.Kind] {
         var kinds: [ACMEChallenge.Kind] = []
         if listeners.contains(where: { $0.tls == nil && $0.proxies.isEmpty }) { kinds.append(.http) }
@@ -97,7 +99,7 @@ extension GatewayConfiguration {
 }
 
 extension HostPattern {
-    /// Nil for patterns and addresses.
+    /// The host name that this pattern matches exactly, or nil for wildcards and IP addresses.
     fileprivate var exactName: String? {
         if case .exact(let name) = self, isHostName(name[...]) { return name }
         return nil

@@ -1,4 +1,4 @@
-/// Where the access log goes; the raw value is the name in files.
+/// The values of the access log's `to` key.
 private enum AccessLogWord: String, CaseIterable {
     case off
     case stdout
@@ -6,7 +6,6 @@ private enum AccessLogWord: String, CaseIterable {
 }
 
 extension Schema where Value == AccessLogOptions? {
-    /// The `accessLog` object of a node file.
     static let accessLog = tagged(
         "to", default: nil as AccessLogWord?, write: { _ in "{ to: \"off\" }" }
     ) { word in

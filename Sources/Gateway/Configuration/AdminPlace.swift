@@ -1,9 +1,9 @@
 import Posix
 
-/// Where an admin API is: `127.0.0.1:8091`, `gw1.example.org:8091` or `unix:/run/gwnode/admin.sock`.
+/// The address of an admin API: `127.0.0.1:8091`, `gw1.example.org:8091` or `unix:/run/gwnode/admin.sock`.
 package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
     case tcp(HostPort)
-    /// A socket on the node's own machine.
+    /// A Unix domain socket on the node's machine.
     case unix(path: String)
 
     package static let unixPrefix = "unix:"
@@ -26,7 +26,7 @@ package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The name or address that a client may put into the Host field; nil for a socket.
+    /// The host name or IP address that a client may send in the `Host` header, or nil for a Unix socket.
     package var host: String? {
         switch self {
         case .tcp(let address): address.host
@@ -34,7 +34,7 @@ package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Nil for a socket, and for a name that has to be resolved.
+    /// The IP address and port, or nil for a Unix socket or a host name that must be resolved.
     package var numericAddress: SocketAddress? {
         switch self {
         case .tcp(let address): address.numericAddress
@@ -42,7 +42,7 @@ package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether only this machine reaches it.
+    /// Whether only this machine can reach the address: it is a loopback address or a Unix socket.
     package var isLocal: Bool {
         switch self {
         case .tcp(let address): address.numericAddress?.ip.isLoopback == true
@@ -52,11 +52,10 @@ package enum AdminPlace: Hashable, Sendable, CustomStringConvertible {
 
 }
 
-/// Who may use an admin API on a socket.
+/// The file mode and ownership of the admin API's Unix socket.
 package struct AdminSocketRights: Equatable, Sendable {
-    /// The permission bits of the socket's file.
     package var mode: UInt32
-    /// Names of a user and a group of the system; nil: those of the process.
+    /// The name of the user who owns the socket file. A nil owner or group means that of the process.
     package var owner: String?
     package var group: String?
 

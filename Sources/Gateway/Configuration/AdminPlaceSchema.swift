@@ -1,7 +1,7 @@
 import Posix
 
 extension Schema where Value == AdminPlace {
-    /// Of a peer, which may have a name.
+    /// The schema of a peer's admin API address, which may use a host name.
     static var adminEndpoint: Schema {
         endpoint(
             "a host and port such as \"gw1.example.org:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\""
@@ -10,7 +10,7 @@ extension Schema where Value == AdminPlace {
         }
     }
 
-    /// Of this node.
+    /// The schema of the address on which this node's admin API listens. Host names are not allowed.
     static var ownAdminEndpoint: Schema {
         endpoint("an address and port such as \"127.0.0.1:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\"")
         {
@@ -38,7 +38,8 @@ extension Schema where Value == AdminPlace {
         }
     }
 
-    /// Sockets of the same path are on different machines.
+    /// Requires TCP admin addresses to be unique among the peers. Unix socket paths may repeat, because they are on
+    /// different machines.
     var distinctAddress: Schema {
         Schema(shape, write: write) { node, reader in
             let value = self.read(node, &reader)
@@ -49,7 +50,6 @@ extension Schema where Value == AdminPlace {
 }
 
 extension Schema where Value == AdminSocketRights {
-    /// The `adminSocket` object of a node file.
     static let adminSocket = object(
         .optional(
             "mode", .fileMode, default: Value.standard.mode,
@@ -60,7 +60,6 @@ extension Schema where Value == AdminSocketRights {
 }
 
 extension Schema where Value == UInt32 {
-    /// Three octal digits.
     fileprivate static var fileMode: Schema {
         let noun = "three octal digits such as \"660\""
         return text(noun, write: { quoted(String($0, radix: 8)) }) { text throws(TextFault) in

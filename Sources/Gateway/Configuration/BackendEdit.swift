@@ -1,8 +1,9 @@
 import Posix
 
-/// A change of one backend in the text of a gateway file, which leaves every other byte as the operator wrote it.
+/// An edit to one backend in the source text of a gateway file. The edit preserves every other byte that the operator
+/// wrote.
 package enum BackendEdit: Sendable {
-    /// Adds the backend if there is none, and gives it the weight if one is stated.
+    /// Adds the backend if it is missing, and sets its weight if one is given.
     case put(BackendKey, weight: Int?)
     case remove(BackendKey)
 
@@ -11,7 +12,7 @@ package enum BackendEdit: Sendable {
     package enum Refusal: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
         case unknownBackend(BackendKey, known: [String])
-        /// The text is no gateway file whose backends can be found.
+        /// The text cannot be parsed as a gateway file with backend lists.
         case unreadable
     }
 
@@ -21,8 +22,8 @@ package enum BackendEdit: Sendable {
         }
     }
 
-    /// The text with the change made; nil when it says so already. Whether the result is a good gateway file is for
-    /// its reader to judge.
+    /// Returns the edited source text, or nil if the text already matches the edit. The caller must validate the result
+    /// as a gateway file.
     package func applied(to source: String) throws(Refusal) -> String? {
         let text = BackendText(source)
         let list = try text.backends(of: backend.upstream)
@@ -50,7 +51,7 @@ package enum BackendEdit: Sendable {
     }
 }
 
-/// The text of a gateway file and where the backends are in it.
+/// Locates the backend lists in the source text of a gateway file and computes edits to them.
 private struct BackendText {
     struct List {
         var range: Range<Int>
@@ -84,7 +85,8 @@ private struct BackendText {
         return Element(value: value, address: SocketAddress(address))
     }
 
-    /// At the end of the list: on a line of its own where the last element is on one.
+    /// Returns the replacements that append an element to the list, on its own line if the last element has its own
+    /// line.
     func addition(_ element: String, to list: List) -> [TextReplacement] {
         let end = list.range.upperBound - 1
         guard let last = list.elements.last else { return [TextReplacement(range: end..<end, text: element)] }
@@ -104,7 +106,8 @@ private struct BackendText {
         return hasComma ? [line] : [TextReplacement(range: place..<place, text: ","), line]
     }
 
-    /// The element with its comma, and with its line where nothing else is on that but a comment.
+    /// Returns the replacement that removes an element and its comma. The whole line is removed if it holds nothing
+    /// else but a comment.
     func removal(of element: Range<Int>) -> TextReplacement {
         let start = lineStart(of: element.lowerBound)
         let ownsStart = isBlank(start..<element.lowerBound)
@@ -128,7 +131,7 @@ private struct BackendText {
         bytes[offset...].firstIndex { $0 != 0x20 && $0 != 0x09 && $0 != 0x0d } ?? bytes.count
     }
 
-    /// Whether a comma stands between an element and the end of its list, comments left out.
+    /// Returns true if there is a comma outside comments between `offset` and `end`.
     private func commaFollows(_ offset: Int, before end: Int) -> Bool {
         var rest = bytes[offset..<end]
         while let byte = rest.first {

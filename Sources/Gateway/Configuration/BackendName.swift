@@ -1,9 +1,9 @@
-/// A name among the backends of an upstream: each address that it stands for is one.
+/// A DNS name in an upstream's backend list. Each address that the name resolves to becomes a backend.
 package struct BackendName: Equatable, Sendable, CustomStringConvertible {
     package var name: DNSName
-    /// 0 for a service: its records say the ports.
+    /// The backends' port, or 0 for a service, whose SRV records supply the ports.
     package var port: UInt16
-    /// Of each address; nil: the records say the weights.
+    /// The weight of each resolved address, or nil if SRV records supply the weights.
     package var weight: Int?
     package var isBackup: Bool
 
@@ -20,7 +20,7 @@ package struct BackendName: Equatable, Sendable, CustomStringConvertible {
         self.isBackup = isBackup
     }
 
-    /// As the file has it.
+    /// The backend's DNS name as it is written in the gateway file.
     package var description: String {
         switch name {
         case .host(let host): "\(host):\(port)"
@@ -28,8 +28,8 @@ package struct BackendName: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The name for SNI and for the Host of health checks. For a service this is its domain, as the names of its targets come
-    /// from the name server, which may lie.
+    /// The name to use for SNI and for the `Host` header of health checks. A service uses its own domain, because the
+    /// names of its SRV targets come from the name server, which is not trusted.
     package var serverName: String {
         switch name {
         case .host(let host): host

@@ -1,6 +1,6 @@
 import Posix
 
-/// One element of an upstream's `backends`.
+/// One element of an upstream's `backends`: an IP address or a DNS name.
 enum BackendEntry: Sendable {
     case address(Backend)
     case name(BackendName)
@@ -25,14 +25,14 @@ extension Upstream {
 extension Schema where Value == BackendEntry {
     static let backend = entry(.optional("weight", .weight, default: 1, weightDocumentation))
 
-    /// Each must state its weight, so that none is forgotten.
+    /// The schema of a backend with a required weight, so that the operator cannot forget one.
     static let explicitlyWeightedBackend = entry(
         .required("weight", .weight, "\(weightDocumentation) Required with an address."))
 
     private static func entry(_ weight: Field<Int>) -> Schema {
         let addressed = object(.address, weight, .backup, make: made)
         let service = object(.service, .backup, make: { .name(BackendName(service: $0, isBackup: $1)) })
-        // One object to its readers, of which a service has no address and no weight.
+        // The reference documents both forms as a single object, although a service has no address and no weight.
         let fields = [
             Field<HostPort>.address.shape, Field<String>.service.shape, weight.shape, Field<Bool>.backup.shape,
         ].map { field in
@@ -59,7 +59,7 @@ extension Schema where Value == BackendEntry {
 }
 
 extension Schema where Value == HostPort {
-    /// A numeric address or a name, with a port other than 0.
+    /// The schema of a backend address: an IP address or DNS name with a non-zero port.
     static var backendAddress: Schema {
         let noun = "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
         let place = text(noun) { text throws(TextFault) in
@@ -77,7 +77,7 @@ extension Schema where Value == HostPort {
 }
 
 extension Schema where Value == String {
-    /// The name of a service, as RFC 2782 has it.
+    /// The schema of an SRV service name (RFC 2782).
     fileprivate static var serviceName: Schema {
         let noun = "a service such as \"_http._tcp.app.internal\""
         return text(noun) { text throws(TextFault) in

@@ -2,11 +2,12 @@ import Glibc
 import Posix
 import TLS
 
-/// What is to be said about the files of certificates and keys that a gateway file names, as they are on this node.
+/// The problems and warnings from checking this node's copies of the certificate and key files that a gateway file
+/// names.
 package struct CertificateFindings: Sendable {
-    /// Files that can not be used and that a change brings in: reasons to refuse it.
+    /// Errors in files that the configuration change introduces. Any such error rejects the change.
     package private(set) var problems: [String] = []
-    /// The same of files that were in force before, and certificates that end soon or may be refused by clients.
+    /// Errors in files that were already in use, and certificates that expire soon or that clients may reject.
     package private(set) var warnings: [String] = []
 
     fileprivate mutating func add(_ problem: String, isKnown: Bool) {
@@ -19,7 +20,7 @@ package struct CertificateFindings: Sendable {
 }
 
 extension GatewayConfiguration {
-    /// Reads the files. `former` is the configuration that this one is to replace, if there is one.
+    /// Reads and checks the certificate and key files. `previous` is the configuration being replaced, if any.
     package func certificateFindings(
         replacing former: GatewayConfiguration? = nil, at now: Int = time(nil)
     ) -> CertificateFindings {
@@ -34,7 +35,8 @@ extension GatewayConfiguration {
                 findings.warn(unownedNames(of: listener, acme), "listeners[\(index)].tls.acme")
             }
         }
-        // Many upstreams may have the same settings, of which the system's authorities take a while to read.
+        // Many upstreams may share the same TLS settings, and loading the system's CA certificates is slow, so cache
+        // the clients.
         var clients: [TLSClientSettings: Result<TLSClient, TLSFailure>] = [:]
         for (index, upstream) in upstreams.enumerated() {
             guard let settings = upstream.tls else { continue }
@@ -53,7 +55,8 @@ extension GatewayConfiguration {
 }
 
 extension GatewayConfiguration {
-    /// For which no certificate will come; nil when there are none.
+    /// Returns a warning if the listener has no name to certify, or lists names that are not public and so get no ACME
+    /// certificate.
     private func unownedNames(of listener: Listener, _ acme: ACMESettings) -> String? {
         let names = names(of: listener, acme)
         if names.isEmpty, acme.names.isEmpty {

@@ -1,12 +1,13 @@
 import Posix
 
-/// What clients may ask of a node, how long they may take, and whom of them it believes.
+/// The limits and timeouts that apply to clients, and the proxies that are trusted.
 package struct ClientPolicy: Equatable, Sendable {
     package var limits: ClientLimits
     package var timeouts: ClientTimeouts
-    /// Proxies in front of the gateway that may say on whose behalf they ask; at most `maximumTrustedProxies`.
+    /// The networks of proxies in front of the gateway whose forwarded client addresses are trusted. There are at most
+    /// `maximumTrustedProxies`.
     package var trustedProxies: [IPNetwork]
-    /// Where they say it.
+    /// The header in which trusted proxies pass the client's address.
     package var forwardedField: ForwardedField
     package var halfClose: HalfClose
 
@@ -25,23 +26,23 @@ package struct ClientPolicy: Equatable, Sendable {
     package static let maximumTrustedProxies = 64
 }
 
-/// What it means that a client closes its side of the connection while it has no answer yet. The raw value is the name in
-/// files.
+/// The policy for a client that half-closes its connection before it has a response. The raw value is the keyword in
+/// the gateway file.
 package enum HalfClose: String, Hashable, Sendable, CaseIterable {
-    /// It has gone: its request ends, at the backend too.
+    /// Treats the client as gone and cancels its request, at the backend too.
     case abort
-    /// It still reads.
+    /// Assumes that the client is still reading and completes the response.
     case allow
 }
 
 package struct ClientLimits: Equatable, Sendable {
     package var head: HeadLimits
-    /// Of responses on their way to a client; 502 beyond it.
+    /// The limits on a response head. If a backend exceeds them, the client gets 502.
     package var responseHead: HeadLimits
-    /// Bytes of a request body without its framing. Beyond it: 413.
+    /// The maximum size of a request body, excluding framing. A larger request gets 413.
     package var bodyBytes: UInt64
-    /// Connections that one client address (IPv6: one /64) may have open at a node; nil: as many as there are.
-    /// Beyond it a connection is reset, and a request that comes through a trusted proxy is answered with 429.
+    /// The maximum number of open connections per node from one client address (one /64 for IPv6), or nil for no limit.
+    /// An excess connection is reset, and an excess request that comes through a trusted proxy gets 429.
     package var connectionsPerAddress: Int?
 
     package init(
@@ -57,20 +58,21 @@ package struct ClientLimits: Equatable, Sendable {
     package static let standard = ClientLimits()
 }
 
-/// How long a client may take.
 package struct ClientTimeouts: Equatable, Sendable {
-    /// From the first byte of a request head, or from the accept, to the head's end.
+    /// The timeout for receiving a complete request head, measured from its first byte or from accepting the
+    /// connection.
     package var requestHead: Nanoseconds
-    /// Over which a request body has to come at `minimumRate` at least.
+    /// The window over which a request body must arrive at `minimumRate` or faster.
     package var requestBody: Nanoseconds
-    /// Between a response and the next request. Longer than the 60 s for which load balancers keep idle connections, or one of
-    /// their requests could meet the end of its connection.
+    /// The idle timeout between a response and the next request. The default exceeds the 60 s for which load balancers
+    /// keep idle connections, because otherwise a request could race with the closing of its connection.
     package var keepAlive: Nanoseconds
-    /// Over which a client has to take a response at `minimumRate` at least.
+    /// The window over which a client must read a response at `minimumRate` or faster.
     package var write: Nanoseconds
-    /// Without a byte in either direction through a tunnel.
+    /// The idle timeout of a tunnel, which expires if no byte moves in either direction.
     package var tunnel: Nanoseconds
-    /// Bytes a second. The time in which the gateway itself does not read or write does not count.
+    /// The minimum transfer rate of bodies, in bytes per second. Time during which the gateway itself is not reading or
+    /// writing does not count.
     package var minimumRate: UInt64
 
     package init(
@@ -88,6 +90,6 @@ package struct ClientTimeouts: Equatable, Sendable {
 
     package static let standard = ClientTimeouts()
 
-    /// The fewest bytes that are to move within `time`.
+    /// Returns the number of bytes that a client must transfer within `time` to meet `minimumRate`.
     func leastBytes(in time: Nanoseconds) -> Int { Int(time.count / 1_000_000 * minimumRate / 1000) }
 }

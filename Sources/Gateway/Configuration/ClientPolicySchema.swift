@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == ClientPolicy {
-    /// The `clients` object of a gateway file.
     static let clientPolicy = object(
         .optional("limits", .clientLimits, default: .standard, "Size and connection limits for clients."),
         .optional("timeouts", .clientTimeouts, default: .standard, "Timeouts for clients."),
@@ -95,7 +94,8 @@ extension Schema where Value == ClientTimeouts {
 extension Schema where Value == IPNetwork {
     static var proxyNetwork: Schema { network.distinct() }
 
-    /// A network in CIDR notation, or one address. Never all addresses: that would be to trust everybody.
+    /// The schema of a network in CIDR notation, or of a single address. A prefix length of 0 is rejected, because it
+    /// would trust everyone.
     static var network: Schema {
         let noun = "a network such as \"10.0.0.0/8\" or \"2001:db8::/32\", or one address"
         return text(noun) { text throws(TextFault) in
@@ -121,7 +121,7 @@ extension Schema where Value == IPNetwork {
 }
 
 extension IPAddress {
-    /// The address without the bits behind a prefix.
+    /// Returns the address with all bits after the first `length` bits cleared.
     fileprivate func masked(_ length: Int) -> IPAddress {
         let bits = isIPv4 ? length + 96 : length
         return IPAddress(

@@ -1,10 +1,10 @@
 import Posix
 
-/// `${NAME}` in a configuration file stands for a variable of the environment. Its value is put in before the file is read.
+/// Replaces `${NAME}` in a configuration file with the value of that environment variable before the file is parsed.
 ///
-/// In a string it is a part of the text, elsewhere a number, `true` or `false`; comments stay as they are. What comes out has no
-/// references: a `${` that belongs to the text has a backslash there, which JSON5 drops. So text that was read back from a
-/// cluster says the same when it is applied again.
+/// Inside a string, the value becomes part of the string. Elsewhere it must be a number, `true` or `false`. Comments
+/// are left unchanged. The output contains no references, because a literal `${` is escaped with a backslash that JSON5
+/// drops. A file read back from the cluster therefore means the same when it is applied again.
 package struct EnvironmentReferences {
     private enum Place {
         case values
@@ -22,7 +22,9 @@ package struct EnvironmentReferences {
     private var output: [UInt8] = []
     private var problems: [ConfigurationProblem] = []
 
-    /// - Parameter variable: The value of a name, nil where it is not set.
+    /// Returns the file with all references to environment variables expanded.
+    ///
+    /// - Parameter lookup: Returns the value of a variable, or nil if it is not set.
     package static func resolve(
         _ bytes: [UInt8], file: String, variable: @escaping (String) -> String?
     ) throws(ConfigurationProblems) -> [UInt8] {
@@ -101,7 +103,8 @@ package struct EnvironmentReferences {
         }
     }
 
-    /// The value is not shown where it does not fit: it may be a secret.
+    /// Expands a reference outside a string. An invalid value is not quoted in the error message, because it may be a
+    /// secret.
     private mutating func putValue() {
         let start = offset
         guard let (name, value) = takeReference() else { return }
@@ -114,7 +117,8 @@ package struct EnvironmentReferences {
         }
     }
 
-    /// Goes on behind it in any case.
+    /// Parses `${NAME}` and looks up the variable, or reports a problem and returns nil. The offset advances in either
+    /// case.
     private mutating func takeReference() -> (name: String, value: String)? {
         let start = offset
         offset += 2

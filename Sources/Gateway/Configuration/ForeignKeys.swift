@@ -1,6 +1,7 @@
-/// Keys that other gateways have, and where the same is found here.
+/// Maps configuration keys of other gateways, such as nginx's `proxy_pass`, to hints that name the gwnode equivalent.
 enum ForeignKeys {
-    /// Nil for a key that is none of theirs, or that is a misspelt one of ours.
+    /// Returns the hint for another gateway's key, or nil if the key is not one or looks like a misspelling of a key in
+    /// `known`.
     static func advice(for key: String, among known: [String]) -> String? {
         guard let answer = table[key.lowercased().filter { $0 != "_" && $0 != "-" }],
             Spelling.closest(to: key, among: known) == nil
@@ -8,7 +9,7 @@ enum ForeignKeys {
         return answer
     }
 
-    /// By the key in lower case, without `_` and `-`.
+    /// The hints, indexed by the other gateway's key in lowercase without `_` and `-`.
     private static let table: [String: String] = {
         let answers: [(keys: [String], answer: String)] = [
             (["files", "root", "static"], "gwnode serves no files; name an upstream that does"),

@@ -1,28 +1,29 @@
 import Posix
 import VirtualIP
 
-/// What the gateway serves: the replicated part of the configuration, equal on every node.
+/// The parsed gateway file: the replicated part of the configuration, which is the same on every node.
 ///
-/// A value of this type that came from `GatewayConfiguration.read` is consistent: names are unique, every route's
-/// upstream exists, and every number is in its range.
+/// A value returned by `GatewayConfiguration.read` is consistent: names are unique, every route's upstream exists, and
+/// every number is in range.
 package struct GatewayConfiguration: Equatable, Sendable {
-    /// Held by the elected node and by no other, unless they are spread; at most `Limit.virtualAddresses`.
+    /// The virtual addresses, at most `Limit.virtualAddresses`. Only the leader holds them, unless `spreadsAddresses`
+    /// is set.
     package var virtualAddresses: [IPAddress]
-    /// Each is then held by one of the nodes.
+    /// Whether the virtual addresses are distributed across the nodes. Each address is still held by only one node.
     package var spreadsAddresses: Bool
-    /// At least one; names and ports are unique.
+    /// There is at least one listener, and listener names and ports are unique.
     package var listeners: [Listener]
-    /// In the file's order, which does not matter for routing: see `Route`.
+    /// The routes in file order. The order does not affect routing; see `Route`.
     package var routes: [Route]
-    /// Names are unique. An upstream that no route uses is allowed, and its backends are checked all the same.
+    /// Upstream names are unique. An upstream that no route uses is allowed, and its backends are still health-checked.
     package var upstreams: [Upstream]
-    /// The same for all listeners.
+    /// The client limits, timeouts and trusted proxies, which apply to all listeners.
     package var clients: ClientPolicy
-    /// The same for all requests, also for those that no route takes.
+    /// The request ID and trace context settings. They apply to all requests, even those that match no route.
     package var tracing: TracingPolicy
-    /// Names are unique.
+    /// The rate limits that routes can refer to. Their names are unique.
     package var rateLimits: [RateLimit]
-    /// Names are unique.
+    /// The auth providers that routes can refer to. Their names are unique.
     package var authProviders: [AuthProvider]
 
     package init(
@@ -42,7 +43,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
         self.authProviders = authProviders
     }
 
-    /// Upper limits on what one file may ask for.
+    /// The maximum number of each kind of item in one gateway file.
     package enum Limit {
         package static let virtualAddresses = VirtualIPClaim.addressLimit
         package static let listeners = 16
@@ -50,24 +51,25 @@ package struct GatewayConfiguration: Equatable, Sendable {
         package static let policies = 100
         package static let rateLimits = 100
         package static let authProviders = 32
-        /// Pairs of host and path of all routes.
+        /// The maximum number of host and path combinations, summed over all routes.
         package static let places = 100_000
         package static let upstreams = 1_000
         package static let backendsPerUpstream = 1_000
     }
 }
 
-/// A port on which clients are served, on the virtual addresses and on each node's own address.
+/// A port that serves clients, on the virtual addresses and on each node's own address.
 package struct Listener: Equatable, Sendable {
     package var name: String
     package var port: UInt16
-    /// Nil: plain HTTP.
+    /// The TLS settings, or nil for plain HTTP.
     package var tls: ListenerTLS?
-    /// The name of a secured listener to which clients of this one are sent; nil: they are served.
+    /// The name of a TLS listener to which this listener redirects its requests, or nil to serve them.
     package var redirectTo: String?
-    /// The only peers that may connect: proxies that say first whose connection it is. Empty: anybody connects.
+    /// The networks of the load balancers that may connect, each of which must send a PROXY header. If the list is
+    /// empty, anyone may connect and the PROXY protocol is off.
     package var proxies: [IPNetwork]
-    /// Nil: where there is TLS.
+    /// Whether the listener serves HTTP/2. If nil, it does so only with TLS.
     package var http2: Bool?
 
     package init(

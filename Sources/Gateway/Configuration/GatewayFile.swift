@@ -1,13 +1,13 @@
 import Posix
 
-/// The gateway file: its keys, their ranges, their defaults and what they mean.
+/// The schema of the gateway file: its keys with their ranges, defaults and documentation.
 extension GatewayConfiguration {
-    /// Reads a gateway file, or throws everything that is wrong with it.
+    /// Parses and validates a gateway file, throwing all of its problems at once.
     package static func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> GatewayConfiguration {
         try schema.read(bytes, file: file)
     }
 
-    /// The same with what goes beyond the configuration itself.
+    /// Parses and validates a gateway file, and also returns its warnings and the feature level that it requires.
     package static func reading(
         _ bytes: [UInt8], file: String, of age: ConfigurationReading<GatewayConfiguration>.Age
     ) throws(ConfigurationProblems) -> ConfigurationReading<GatewayConfiguration> {
@@ -117,7 +117,7 @@ extension Schema where Value == Listener {
 }
 
 extension Field where Value == ACMESettings? {
-    /// In its place the file has listeners when it is read.
+    /// The top-level `acme` shorthand. `StandardListeners` replaces it with listeners before the schema reads the file.
     fileprivate static var acme: Field {
         .optional(
             "acme", .acmeSettings,

@@ -1,20 +1,20 @@
 import Posix
 
-/// How a backend is checked, and how many results it takes to change one's mind.
+/// The settings of an active health check: how a backend is probed, and how many results change its status.
 package struct HealthCheck: Hashable, Sendable {
     package enum Probe: Hashable, Sendable {
-        /// The backend accepts a TCP connection.
+        /// The check passes if the backend accepts a TCP connection.
         case tcp
-        /// The backend answers a GET with an expected status.
+        /// The check passes if the backend responds to a GET with an expected status.
         case http(HTTPProbe)
-        /// The backend's gRPC health service says that it serves.
+        /// The check passes if the backend's gRPC health service reports `SERVING`.
         case grpc(GRPCProbe)
     }
 
     package struct HTTPProbe: Hashable, Sendable {
-        /// Path and query of the request, beginning with `/`.
+        /// The path and query of the health check request, starting with `/`.
         package var path: String
-        /// The `Host` field; nil sends the backend's name, or its address where it has none.
+        /// The `Host` header. If nil, the backend's DNS name is sent, or its address if it has no name.
         package var host: String?
         /// The statuses that count as success, within 100…599.
         package var statuses: ClosedRange<Int>
@@ -27,9 +27,9 @@ package struct HealthCheck: Hashable, Sendable {
     }
 
     package struct GRPCProbe: Hashable, Sendable {
-        /// Empty: the server as a whole.
+        /// The gRPC service to check. An empty name checks the server as a whole.
         package var service: String
-        /// The authority of the call; nil: the backend's name or address.
+        /// The `:authority` of the gRPC call. If nil, the backend's DNS name or address is sent.
         package var host: String?
 
         package init(service: String = "", host: String? = nil) {
@@ -39,13 +39,13 @@ package struct HealthCheck: Hashable, Sendable {
     }
 
     package var probe: Probe
-    /// From the start of one probe to the start of the next.
+    /// The time from the start of one probe to the start of the next.
     package var interval: Nanoseconds
-    /// A probe without a result after this time has failed. Never longer than `interval`.
+    /// The time after which a probe without a result fails. It never exceeds `interval`.
     package var timeout: Nanoseconds
-    /// Successes in a row after which a backend that was down is up, 1…100.
+    /// The number of consecutive successes that mark a backend up again, 1…100.
     package var rise: Int
-    /// Failures in a row after which a backend that was up is down, 1…100.
+    /// The number of consecutive failures that mark a backend down, 1…100.
     package var fall: Int
 
     package init(
@@ -59,6 +59,6 @@ package struct HealthCheck: Hashable, Sendable {
         self.fall = fall
     }
 
-    /// The check of an upstream that says nothing about health.
+    /// The health check for an upstream that does not configure one.
     package static let standard = HealthCheck()
 }

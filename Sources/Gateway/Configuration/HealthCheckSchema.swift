@@ -1,6 +1,6 @@
 import Posix
 
-/// The kinds of health check; the raw value is the name in files.
+/// The values of a health check's `type` key.
 private enum HealthCheckKind: String, CaseIterable {
     case tcp
     case http
@@ -9,7 +9,6 @@ private enum HealthCheckKind: String, CaseIterable {
 }
 
 extension Schema where Value == HealthCheck? {
-    /// The `health` object of an upstream.
     static let healthCheck = tagged("type", default: HealthCheckKind.tcp) { kind in
         switch kind {
         case .tcp: tcp
@@ -87,7 +86,7 @@ extension Schema where Value == HealthCheck? {
             "Failed checks in a row before a backend that is up is marked down.")
     }
 
-    /// Earlier programs do not know it.
+    /// Returns a schema whose use requires the feature level, because older gwnode versions do not support it.
     private func needing(_ level: FeatureLevel) -> Schema {
         Schema(shape, write: write) { node, reader in
             reader.need(level)

@@ -1,8 +1,8 @@
 import Posix
 
-/// A host, by name or numeric address, and a port: `gw1.example.org:8101`, `10.0.0.1:8101`, `[fd00::1]:8101`.
+/// A host name or IP address with a port: `gw1.example.org:8101`, `10.0.0.1:8101`, `[fd00::1]:8101`.
 package struct HostPort: Hashable, Sendable, CustomStringConvertible {
-    /// Without brackets, names in lower case.
+    /// A lowercase host name, or an IP address without brackets.
     package var host: String
     package var port: UInt16
 
@@ -15,14 +15,14 @@ package struct HostPort: Hashable, Sendable, CustomStringConvertible {
         self.init(host: address.ip.description, port: address.port)
     }
 
-    /// nil when the host is a name and must be resolved.
+    /// The IP address and port, or nil if the host is a name that must be resolved.
     package var numericAddress: SocketAddress? { IPAddress(host).map { SocketAddress(ip: $0, port: port) } }
 
     package var description: String { host.utf8.contains(UInt8(ascii: ":")) ? "[\(host)]:\(port)" : "\(host):\(port)" }
 }
 
 extension HostPort {
-    /// Parses `name:port`, `IPv4:port` or `[IPv6]:port` with a port other than 0.
+    /// Parses `name:port`, `IPv4:port` or `[IPv6]:port`. The port must not be 0.
     package init?(parsing text: String) {
         if let address = SocketAddress(text) {
             guard address.port > 0 else { return nil }

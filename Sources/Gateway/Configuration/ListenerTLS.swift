@@ -1,11 +1,12 @@
 import Posix
 import TLS
 
-/// How a listener is secured. Certificates and keys are files of each node, or the cluster gets them by itself.
+/// The TLS settings of a listener. Certificates and keys come from files on each node, or the cluster obtains them
+/// through ACME.
 package struct ListenerTLS: Equatable, Sendable {
-    /// What browsers are told to remember, RFC 6797.
+    /// The HTTP Strict Transport Security policy that is sent to browsers (RFC 6797).
     package struct StrictTransport: Equatable, Sendable {
-        /// Whole seconds.
+        /// The `max-age` of the HSTS policy, which is sent in whole seconds.
         package var maximumAge: Nanoseconds
         package var includesSubdomains: Bool
         package var isPreloaded: Bool
@@ -16,7 +17,7 @@ package struct ListenerTLS: Equatable, Sendable {
             self.isPreloaded = isPreloaded
         }
 
-        /// The whole field line.
+        /// The complete `Strict-Transport-Security` field line, including CRLF.
         package var line: String {
             "Strict-Transport-Security: max-age=\(maximumAge.count / 1_000_000_000)"
                 + (includesSubdomains ? "; includeSubDomains" : "") + (isPreloaded ? "; preload" : "") + "\r\n"
@@ -25,7 +26,7 @@ package struct ListenerTLS: Equatable, Sendable {
 
     package var settings: TLSServerSettings
     package var strictTransport: StrictTransport?
-    /// Nil: all certificates are files.
+    /// The ACME settings, or nil if all certificates come from files.
     package var acme: ACMESettings?
 
     package init(_ settings: TLSServerSettings, strictTransport: StrictTransport? = nil, acme: ACMESettings? = nil) {

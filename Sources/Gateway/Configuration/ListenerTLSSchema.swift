@@ -2,7 +2,6 @@ import Posix
 import TLS
 
 extension Schema where Value == ListenerTLS {
-    /// The `tls` object of a listener.
     static let listenerTLS = object(
         .optional(
             "certificates", .array(of: .keyPair, count: 1...maximumCertificates), default: [],
@@ -80,7 +79,7 @@ extension Schema where Value == ListenerTLS.StrictTransport {
 }
 
 extension Schema where Value == String {
-    /// The path of a file, from the root: the same wherever a node is started.
+    /// The schema of an absolute file path, which does not depend on a node's working directory.
     static var absolutePath: Schema {
         filePath.rule({ $0.hasPrefix("/") }, wrong: "not an absolute path", right: "start it with \"/\"")
     }

@@ -3,7 +3,6 @@ import Raft
 import TLS
 
 extension Schema where Value == NodeCertificateFiles {
-    /// The `nodeCertificate` object of a node file.
     static let nodeCertificate = object(
         .required("authority", .filePath, "PEM file with the cluster's CA certificate."),
         .required(
@@ -14,7 +13,7 @@ extension Schema where Value == NodeCertificateFiles {
 }
 
 extension NodeConfiguration {
-    /// Why the node can not use its certificate; nil when it can, or needs none.
+    /// The reason why the node certificate is unusable, or nil if it is usable or none is configured.
     package var certificateProblem: String? {
         guard let certificate else { return nil }
         do throws(TLSFailure) {
@@ -23,6 +22,6 @@ extension NodeConfiguration {
         } catch { return "nodeCertificate: \(error)" }
     }
 
-    /// What the node's certificate has to say.
+    /// The cluster and node identity that this node's certificate must contain.
     package var certificateName: NodeName { NodeName(cluster: cluster, node: node.id.number) }
 }

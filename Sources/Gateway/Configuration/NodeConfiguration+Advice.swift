@@ -1,7 +1,7 @@
 import Posix
 
 extension NodeConfiguration {
-    /// What is allowed but probably not meant, as `path: what is the matter; what would be better`.
+    /// Warnings about settings that are valid but probably unintended, each formatted as `path: problem; hint`.
     package var advice: [String] {
         guard !join, peers.count.isMultiple(of: 2) else { return [] }
         if peers.count == 2 {
@@ -10,8 +10,8 @@ extension NodeConfiguration {
         return ["peers: \(peers.count) voters tolerate no more failures than \(peers.count - 1); use 1, 3, 5 or 7"]
     }
 
-    /// What can not work on this node once `gateway` is in force, as `path: what is wrong; what would be right`.
-    /// Empty when all is well.
+    /// Returns the conflicts between this node's settings and a gateway configuration, each formatted as `path:
+    /// problem; hint`.
     package func conflicts(with gateway: GatewayConfiguration) -> [String] {
         unknownListeners(of: gateway) + unusableVirtualAddresses(of: gateway)
             + gateway.listeners.flatMap { conflicts(of: $0, with: gateway.virtualAddresses) }
@@ -40,7 +40,8 @@ extension NodeConfiguration {
         }
     }
 
-    /// Sockets of this process that would want the same address and port.
+    /// Returns a problem for each other socket of this process that would bind the same address and port as the
+    /// listener.
     private func conflicts(of listener: Listener, with virtualAddresses: [IPAddress]) -> [String] {
         let own = listen[listener.name] ?? SocketAddress(ip: IPAddress(high: 0, low: 0), port: listener.port)
         var others = virtualAddresses.map {
@@ -56,7 +57,7 @@ extension NodeConfiguration {
 }
 
 extension SocketAddress {
-    /// Whether both can not be listened on at the same time.
+    /// Returns true if listening sockets cannot be bound to both addresses at the same time.
     fileprivate func overlaps(_ other: SocketAddress) -> Bool {
         port == other.port && (ip == other.ip || ip.isUnspecified || other.ip.isUnspecified)
     }

@@ -1,11 +1,14 @@
 extension NodeLimits {
-    /// Descriptors that clients never get: for the admin API, Raft, questions of other nodes, files, listeners and threads.
+    /// The number of file descriptors reserved for the admin API, Raft, requests from other nodes, files, listeners and
+    /// threads. Clients never get these.
     package static let reservedDescriptors = 1024
     private static let descriptorsOfAWorker = 16
 
-    /// What a process can bear that may open `descriptors`. Each client's request takes a connection to a backend, too, so
-    /// that clients get half of what is not reserved: idle ones then keep neither backends nor operators out. They get more
-    /// where backends are limited to less.
+    /// Returns the limits, lowered to fit a process that may open `descriptors` file descriptors.
+    ///
+    /// Each client request also needs a backend connection, so clients get half of the unreserved descriptors. Idle
+    /// clients then cannot lock out backends or operators. Clients get more than half if the limit on backend
+    /// connections is lower.
     package func fitting(_ descriptors: Int, workers: Int) -> NodeLimits {
         let wantedReserve = Self.reservedDescriptors + workers * Self.descriptorsOfAWorker
         let free = descriptors - min(wantedReserve, descriptors / 2)

@@ -3,54 +3,60 @@ import Raft
 import TLS
 import VirtualIP
 
-/// What is true for one node only: who it is, where it listens, where its data lies. Read once at start.
+/// The parsed node file: the identity, listen addresses and data directory of one node. The file is read once at
+/// startup.
 package struct NodeConfiguration: Equatable, Sendable {
-    /// Nodes of different clusters refuse each other.
+    /// The cluster name. Nodes with different cluster names reject each other's connections.
     package var cluster: String
     package var node: Identity
-    /// Resolved against the directory of the file, if it was relative there.
+    /// The path of the data directory. A relative path has been resolved against the directory of the node file.
     package var dataDirectory: String
-    /// This node's own address for a listener of the gateway file, by the listener's name. A listener that is not
-    /// here is served on all addresses of the machine.
+    /// This node's listen address for each listener of the gateway file, by listener name. A listener without an entry
+    /// binds all addresses of the machine.
     package var listen: [String: SocketAddress]
-    /// Where the admin API listens.
     package var admin: AdminPlace
-    /// Where that is a socket.
+    /// The permissions of the admin API's socket file, used only if `admin` is a Unix socket.
     package var adminSocket: AdminSocketRights
-    /// The file with the token that clients of the admin API show; resolved as `dataDirectory`. Nil: none is asked for.
+    /// The path of the file with the token that admin API clients must present, or nil if no token is required. It is
+    /// resolved like `dataDirectory`.
     package var adminToken: String?
-    /// Clients of the admin API speak TLS and show a certificate of the cluster's authority; for `certificate` alone.
+    /// Whether the admin API requires TLS with a client certificate from the cluster's CA. This needs `certificate` to
+    /// be set.
     package var adminTLS: Bool
-    /// Every voter of the cluster, this node included, sorted by id.
+    /// All voters of the cluster, including this node, sorted by ID.
     package var peers: [Peer]
-    /// This node founds nothing: it waits until `gwnode members add` makes it a member of a running cluster.
+    /// Whether this node, instead of bootstrapping a cluster, waits for `gwnode members add` to add it to a running
+    /// one.
     package var join: Bool
-    /// Nil: the nodes trust the network between them. Its paths are resolved as `dataDirectory`.
+    /// The files for mutual TLS between nodes, or nil if the nodes trust their network. The paths are resolved like
+    /// `dataDirectory`.
     package var certificate: NodeCertificateFiles?
-    /// The file with the key for secrets in the replicated data; resolved as `dataDirectory`. Nil: one beside the data.
+    /// The path of the file with the key that encrypts secrets in the replicated state, resolved like `dataDirectory`.
+    /// If nil, a file in the data directory is used.
     package var encryptionKey: String?
     package var virtualAddress: VirtualAddressProvider
     package var timing: TimingProfile
-    /// For how long requests under way may go on before a planned move of the virtual addresses.
+    /// The time that requests in flight get to finish before a planned move of the virtual addresses.
     package var moveTimeout: Nanoseconds
-    /// For how long a former process goes on with what the new one can not take over.
+    /// The time that the old process gets after an upgrade to finish work that the new process cannot take over.
     package var upgradeTimeout: Nanoseconds
-    /// Whether open connections of clients go along.
+    /// Whether open client connections migrate with the virtual addresses.
     package var movesConnections: Bool
-    /// Whether connections are shared with other nodes, so that they outlive the machine.
+    /// Whether the state of client connections is shared with other nodes, so that the connections can be rebuilt if
+    /// this machine dies.
     package var rebuildsConnections: Bool
-    /// The gateway file that seeds revision 1 while the cluster has no configuration; resolved as `dataDirectory`.
+    /// The path of the gateway file that seeds revision 1 if the cluster has no configuration yet. It is resolved like
+    /// `dataDirectory`.
     package var gatewayFile: String?
-    /// Threads that serve clients, 1…256; nil: one for each processor.
+    /// The number of worker threads, 1…256, or nil for one per processor.
     package var workers: Int?
-    /// How the workers move bytes.
     package var engine: EngineChoice
     package var limits: NodeLimits
-    /// Nil: requests are not logged. The path of its file is resolved as `dataDirectory`.
+    /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
     package var accessLog: AccessLogOptions?
-    /// Run by the leader once for each decision on how many backends an upstream asks for. Nil: none.
+    /// The program that the leader runs once for each autoscaling decision, if any.
     package var scalingHook: ScalingHook?
-    /// Empty: those of the system.
+    /// The DNS servers to query. If the list is empty, the system's name servers are used.
     package var nameServers: [SocketAddress]
     package var logLevel: Log.Level
     package var logFormat: LogFormat
@@ -68,9 +74,9 @@ package struct NodeConfiguration: Equatable, Sendable {
     package struct Peer: Hashable, Sendable {
         package var id: NodeID
         package var name: String
-        /// Where the node's Raft transport listens and is reached.
+        /// The address on which the peer's Raft transport listens and which other nodes connect to.
         package var raft: HostPort
-        /// Where the node's admin API is reached.
+        /// The address at which the peer's admin API can be reached.
         package var admin: AdminPlace
 
         package init(id: NodeID, name: String, raft: HostPort, admin: AdminPlace) {
@@ -124,7 +130,7 @@ package struct NodeConfiguration: Equatable, Sendable {
         self.logFormat = logFormat
     }
 
-    /// The most voters a cluster may have: more make every write slower and hardly more available.
+    /// The maximum number of voters. More voters would slow every write and hardly improve availability.
     package static let maximumPeers = 7
     package static let nodeIDs = 1...65535
     package static let standardMoveTimeout = Nanoseconds.seconds(2)
@@ -132,9 +138,9 @@ package struct NodeConfiguration: Equatable, Sendable {
     package static let longestMoveTimeout = Nanoseconds.seconds(60)
 
     package struct ScalingHook: Equatable, Sendable {
-        /// Resolved as `dataDirectory`.
+        /// The path of the scaling hook's program, resolved like `dataDirectory`.
         package var path: String
-        /// After which it is killed.
+        /// The time after which the scaling hook is killed.
         package var timeout: Nanoseconds
 
         package init(path: String, timeout: Nanoseconds = .seconds(30)) {
@@ -143,32 +149,32 @@ package struct NodeConfiguration: Equatable, Sendable {
         }
     }
 
-    /// This node's own entry among `peers`.
     package var ownPeer: Peer? { peers.first { $0.id == node.id } }
 }
 
-/// How the virtual addresses are taken and given back.
+/// The mechanism by which a node claims and releases virtual addresses.
 package enum VirtualAddressProvider: Equatable, Sendable {
-    /// Addresses of 127.0.0.0/8, on which only the holder listens; needs no privilege. For one machine.
+    /// Uses addresses in 127.0.0.0/8, on which only the holder listens. This needs no privileges and suits a cluster on
+    /// one machine.
     case loopback
-    /// Adds the address to a network interface and announces it; needs CAP_NET_ADMIN.
+    /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
     case netlink(interface: String)
-    /// A command moves them.
+    /// Runs a command of the operator to claim and release the virtual addresses.
     case exec(AddressHook)
     /// This node never serves the virtual addresses.
     case none
 }
 
-/// The timing of failure detection, by the kind of network. The raw value is the name in files.
+/// A preset of failure detection timings for a kind of network. The raw value is the keyword in the node file.
 package enum TimingProfile: String, Hashable, Sendable, CaseIterable {
-    /// One switch, and hosts that let gwnode have real-time scheduling.
+    /// The timing for nodes on one switch whose hosts allow real-time scheduling.
     case fast
-    /// One switch or one rack.
+    /// The timing for nodes on one switch or in one rack.
     case lan
-    /// The same with half the heartbeats, for clusters that are idle most of the time.
+    /// Like `lan` with a quarter of the heartbeats, for clusters that are idle most of the time.
     case calm
-    /// Machines that are short of processor time, or virtual machines with noisy neighbours.
+    /// The timing for machines that are short of CPU time, such as virtual machines with noisy neighbors.
     case cautious
-    /// Nodes in different places.
+    /// The timing for nodes at different sites.
     case wan
 }

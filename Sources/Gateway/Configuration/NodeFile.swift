@@ -3,9 +3,9 @@ import Raft
 import TLS
 import VirtualIP
 
-/// The node file: its keys, their ranges, their defaults and what they mean.
+/// The schema of the node file: its keys with their ranges, defaults and documentation.
 extension NodeConfiguration {
-    /// Reads a node file, or throws everything that is wrong with it. Relative paths in it are taken from the
+    /// Parses and validates a node file, throwing all of its problems at once. Relative paths are resolved against the
     /// directory of `file`.
     package static func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> NodeConfiguration {
         var configuration = try schema.read(bytes, file: file)
@@ -97,7 +97,7 @@ extension NodeConfiguration {
         make: NodeConfiguration.assembled
     )
 
-    /// With the admin API where it may be.
+    /// The keys of the node file, plus the rules that check the admin API's address and authentication.
     private static let placed: Schema<NodeConfiguration> =
         fields
         .rule(
@@ -233,7 +233,6 @@ extension Schema where Value == NodeID {
     fileprivate static var nodeID: Schema { Schema<Int>.integer(NodeConfiguration.nodeIDs).map { NodeID(UInt64($0)) } }
 }
 
-/// The words for log levels in files.
 private enum LogLevelWord: String, CaseIterable {
     case debug
     case info

@@ -1,12 +1,12 @@
-/// How many connections a machine is to bear.
 package struct NodeLimits: Equatable, Sendable {
-    /// Of clients, over all workers; further ones are reset.
+    /// The maximum number of client connections across all workers. Excess connections are reset.
     package var connections: Int
-    /// To backends, over all workers, idle ones included. Beyond it requests are answered with 502.
+    /// The maximum number of backend connections across all workers, including idle ones. Requests that would exceed it
+    /// get 502.
     package var backendConnections: Int
-    /// Connections that may wait in the kernel for one worker. The kernel bounds it by net.core.somaxconn.
+    /// The listen backlog of each worker. The kernel caps it at net.core.somaxconn.
     package var backlog: Int
-    /// Of memory for what routes keep for others.
+    /// The capacity of the response cache in bytes.
     package var cacheBytes: Int
 
     package init(
@@ -23,7 +23,8 @@ package struct NodeLimits: Equatable, Sendable {
 }
 
 extension ProxyLimits {
-    /// Connections to backends are shared out evenly, for each worker has a pool of its own.
+    /// Derives the proxy's limits from the node's. Backend connections are divided evenly, because each worker has its
+    /// own pool.
     package init(_ limits: NodeLimits, workers: Int) {
         self.init(
             clients: limits.connections,
@@ -33,7 +34,6 @@ extension ProxyLimits {
 }
 
 extension Schema where Value == NodeLimits {
-    /// The `limits` object of a node file.
     static let nodeLimits = object(
         .optional(
             "connections", .integer(1...1_000_000), default: Value.standard.connections,

@@ -1,12 +1,12 @@
 import Posix
 
-/// Text from a file, made safe to show: in quotes, cut off when long, control characters as escapes.
+/// Quotes text from a file for safe display, truncating long text and escaping control characters.
 func quoted(_ text: String) -> String {
     let shown = text.unicodeScalars.prefix(60).map { $0 == "\"" ? "\\\"" : printable(String($0)) }
     return "\"\(shown.joined())\(shown.count < text.unicodeScalars.count ? "…" : "")\""
 }
 
 extension Unicode.Scalar {
-    /// As in `U+00A0`.
+    /// The code point in Unicode notation, such as `U+00A0`.
     var codePoint: String { "U+" + String(value, radix: 16, digits: 4, uppercase: true) }
 }

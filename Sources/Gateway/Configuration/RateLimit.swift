@@ -1,15 +1,16 @@
 import Posix
 
-/// How often, and how many at a time, the same client may ask. One name has one count in the whole cluster.
+/// A named limit on the request rate or the concurrent requests of each client. The rate is counted across the whole
+/// cluster and all routes that use the name.
 package struct RateLimit: Equatable, Sendable {
-    /// Of whom all requests count together.
+    /// The request attribute that a rate limit counts by. Requests with the same value share one count.
     package enum Subject: Equatable, Sendable, CustomStringConvertible {
-        /// A client's address; of IPv6 its /64.
+        /// Counts by client address, or by /64 prefix for IPv6.
         case address
         case route
-        /// Requests without one count by their address.
+        /// Counts by consumer. Requests without a consumer are counted by client address.
         case consumer
-        /// Whoever sends the same value; those who send none count by their address.
+        /// Counts by the value of this header. Requests without the header are counted by client address.
         case header(String)
 
         package var description: String {
@@ -22,11 +23,11 @@ package struct RateLimit: Equatable, Sendable {
         }
     }
 
-    /// So many in a time.
+    /// A number of requests per period, with a burst allowance.
     package struct Rate: Equatable, Sendable {
         package var requests: Int
         package var span: Nanoseconds
-        /// How many may come at once.
+        /// The maximum number of requests that may arrive at once.
         package var burst: Int
 
         package init(requests: Int, span: Nanoseconds, burst: Int? = nil) {
@@ -37,12 +38,12 @@ package struct RateLimit: Equatable, Sendable {
     }
 
     package var name: String
-    /// Nil: only those under way at a time are counted.
+    /// The allowed request rate, or nil if only concurrent requests are limited.
     package var rate: Rate?
-    /// Requests under way at a time, at each node; nil: any number.
+    /// The maximum number of requests in flight on each node, or nil for no limit.
     package var concurrent: Int?
     package var subject: Subject
-    /// Nothing is refused; it is only counted what would be.
+    /// Whether the limit only counts the requests that it would reject, without rejecting them.
     package var isDryRun: Bool
 
     package init(

@@ -1,5 +1,6 @@
 extension GatewayConfiguration {
-    /// Warns of limits by a header that never reaches the backends of a route. They count by address there.
+    /// Warnings about rate limits that count by a header that a route strips. On such a route, the limit counts by
+    /// client address instead.
     package var limitsByRemovedHeaders: [String] {
         rateLimits.compactMap { limit in
             guard case .header(let name) = limit.subject else { return nil }

@@ -10,7 +10,7 @@ extension Field where Value == [RateLimit] {
     }
 }
 
-/// Times the requests: beyond that a burst would be no burst any more.
+/// The maximum `burst` of a rate limit, as a multiple of `requests`. Anything larger would no longer be a burst.
 private let longestBurst = 100
 
 extension Schema where Value == RateLimit {
@@ -76,9 +76,8 @@ extension Schema where Value == RateLimit.Subject {
     }
 }
 
-/// What a route's limits may say together.
 extension GatewayConfiguration {
-    /// A request remembers one place that it takes.
+    /// Whether no route has more than one concurrency limit. A request can track only one concurrency slot.
     var haveRoutesOneConcurrentLimit: Bool {
         let names = Set(rateLimits.lazy.filter { $0.concurrent != nil }.map(\.name))
         return routes.allSatisfy { route in route.behavior.rateLimits.count { names.contains($0) } <= 1 }

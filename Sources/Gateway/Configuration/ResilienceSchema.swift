@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == RetryPolicy {
-    /// The `retryPolicy` object of an upstream.
     static let retryPolicy = object(
         statuses, callStatuses, tryTimeout,
         pause(
@@ -64,7 +63,6 @@ extension Schema where Value == RetryPolicy {
 }
 
 extension Schema where Value == EjectionPolicy {
-    /// The `ejection` object of an upstream.
     static let ejection = object(
         .integer(
             "consecutiveFailures", 0...1000, default: Value.standard.consecutiveFailures,
@@ -108,7 +106,6 @@ extension Schema where Value == EjectionPolicy {
 }
 
 extension Schema where Value == LoadLimits {
-    /// The `limits` object of an upstream.
     static let loadLimits = object(
         limit("requests", "Maximum concurrent requests per node to the whole upstream. Default: no limit."),
         limit("requestsPerBackend", "Maximum concurrent requests per node to each backend. Default: no limit."),
@@ -129,7 +126,6 @@ extension Schema where Value == LoadLimits {
 }
 
 extension Field where Value == Nanoseconds {
-    /// Of an upstream.
     static var slowStart: Field {
         .optional(
             "slowStart", .duration(from: .zero, to: .seconds(3600)), default: Nanoseconds.zero,

@@ -1,7 +1,9 @@
-/// Paths of routes that are written as patterns of other gateways. They are paths like any other, which hardly a
-/// request has: whoever applies a new one is told, and what is in force is served as it is.
+/// Detects route paths written in the pattern syntax of other gateways. gwnode matches such a path literally, so it
+/// matches almost no request. A new path of this kind is reported when it is applied, and one that is already in use is
+/// served unchanged.
 extension GatewayConfiguration {
-    /// In the order of the file, whose `bytes` were read already.
+    /// Returns a problem for each route path that looks like a pattern, in file order. `bytes` is the source text of
+    /// this configuration.
     package func misreadPaths(in bytes: [UInt8], file: String) -> [ConfigurationProblem] {
         guard self.routes.contains(where: { $0.paths.contains { Self.prefix(meantBy: $0) != nil } }),
             case .object(let members)? = (try? JSON5Parser.parse(bytes))?.content,
@@ -20,7 +22,8 @@ extension GatewayConfiguration {
         }
     }
 
-    /// The part before the first segment that is a pattern; nil when none is: `/api/*`, `/users/:id`, `/*.php`.
+    /// Returns the part of the path before its first pattern segment, as in `/api/*`, `/users/:id` or `/*.php`, or nil
+    /// if there is no such segment.
     static func prefix(meantBy path: String) -> String? {
         let segments = path.split(separator: "/")
         guard let first = segments.firstIndex(where: isPattern) else { return nil }

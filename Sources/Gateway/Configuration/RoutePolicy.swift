@@ -1,8 +1,8 @@
 import Posix
 
-/// What a route does otherwise than its upstream: nil where it does the same.
+/// A route's overrides of its upstream's timeouts and retry settings. A nil value inherits the upstream's.
 package struct RoutePolicy: Hashable, Sendable {
-    /// As in `UpstreamTimeouts`.
+    /// A route's overrides of `UpstreamTimeouts`.
     package struct Timeouts: Hashable, Sendable {
         package var connect: Nanoseconds?
         package var response: Nanoseconds?
@@ -20,7 +20,7 @@ package struct RoutePolicy: Hashable, Sendable {
         }
     }
 
-    /// As in `RetryPolicy`, whose budget protects the backends and so is the upstream's.
+    /// A route's overrides of `RetryPolicy`. The retry budget protects the backends, so a route cannot override it.
     package struct Retries: Hashable, Sendable {
         package var statuses: StatusSet?
         package var callStatuses: CallStatusSet?
@@ -59,7 +59,6 @@ package struct RoutePolicy: Hashable, Sendable {
 }
 
 extension UpstreamTimeouts {
-    /// These, but for what a route has of its own.
     func overridden(by route: RoutePolicy.Timeouts) -> UpstreamTimeouts {
         UpstreamTimeouts(
             connect: route.connect ?? connect, response: route.response ?? response, idle: route.idle ?? idle,
@@ -68,7 +67,6 @@ extension UpstreamTimeouts {
 }
 
 extension RetryPolicy {
-    /// The same of retries.
     func overridden(by route: RoutePolicy.Retries) -> RetryPolicy {
         RetryPolicy(
             statuses: route.statuses ?? statuses, callStatuses: route.callStatuses ?? callStatuses,

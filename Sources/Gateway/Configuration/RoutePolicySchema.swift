@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == RoutePolicy.Timeouts {
-    /// The `timeouts` object of a route.
     static let routeTimeouts = object(
         wait("connect", upTo: .seconds(60)), wait("response", upTo: .seconds(3600)),
         wait("idle", upTo: .seconds(3600)), wait("total", upTo: .seconds(86_400)),
@@ -15,7 +14,6 @@ extension Schema where Value == RoutePolicy.Timeouts {
 }
 
 extension Schema where Value == RoutePolicy.Retries {
-    /// The `retryPolicy` object of a route.
     static let routeRetryPolicy = object(
         .optional("statuses", Schema<StatusSet>.failureStatuses, same),
         .optional("grpcStatuses", Schema<CallStatusSet>.callStatuses, same).since(.second),
@@ -34,7 +32,8 @@ extension Schema where Value == RoutePolicy.Retries {
 }
 
 extension GatewayConfiguration {
-    /// Whether no request of a route, or of an upstream, is to stay at a backend and to go to two.
+    /// Whether no upstream or route combines sticky sessions, which pin a request to one backend, with hedging, which
+    /// sends it to two.
     var isHedgingWithoutStickiness: Bool {
         let sticky = Dictionary(
             uniqueKeysWithValues: upstreams.lazy.filter { $0.sticky != nil }.map { ($0.name, $0.retry) })
@@ -44,7 +43,8 @@ extension GatewayConfiguration {
             }
     }
 
-    /// Whether the pauses of every route grow, where it changes one of the two that its upstream has.
+    /// Whether `backoff` is at most `maximumBackoff` for every route, once the route's overrides are applied to its
+    /// upstreams.
     var haveRoutesGrowingPauses: Bool {
         let retries = Dictionary(uniqueKeysWithValues: upstreams.map { ($0.name, $0.retry) })
         return routes.allSatisfy { route in

@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == ScalingPolicy {
-    /// The `scaling` object of an upstream.
     static let scaling: Schema = parts.rule(
         { $0 != nil }, wrong: "it has no target, or two", right: "use one of requestsPerBackend and latency"
     )
@@ -53,7 +52,6 @@ extension Schema where Value == ScalingPolicy {
 }
 
 extension Field where Value == ScalingPolicy? {
-    /// Of an upstream.
     static var scaling: Field {
         .optional("scaling", .scaling, "Autoscaling: how many backends the load needs. Default: off.")
     }

@@ -1,7 +1,7 @@
-/// Guesses what someone meant to write.
+/// Finds the known word that a misspelled word most likely means.
 package enum Spelling {
-    /// The candidate that is nearest to `word`, nil when none is near: at most one edit for each three characters, and
-    /// one for shorter words.
+    /// Returns the candidate closest to `word`, or nil if none is close enough. One edit is allowed for every three
+    /// characters, and one for shorter words.
     package static func closest(to word: String, among candidates: some Sequence<String>) -> String? {
         let word = Array(word.lowercased().unicodeScalars.prefix(maximumLength))
         let allowed = min(max(1, word.count / 3), word.count - 1)
@@ -15,11 +15,11 @@ package enum Spelling {
         return best?.candidate
     }
 
-    /// Longer words are compared by their beginning only.
+    /// The number of leading characters of a word that are compared.
     private static let maximumLength = 64
 
-    /// Insertions, deletions, replacements and swaps of neighbours that turn one into the other (optimal string
-    /// alignment distance).
+    /// Returns the optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent
+    /// transpositions that turn one word into the other.
     private static func distance(_ one: [Unicode.Scalar], _ two: [Unicode.Scalar]) -> Int {
         var beforePrevious: [Int] = []
         var previous = Array(0...two.count)

@@ -1,4 +1,4 @@
-/// Gives a gateway file with `acme` at its top the two listeners that nearly everybody wants then, before it is read.
+/// Expands a top-level `acme` key into the usual HTTP and HTTPS listeners before the schema reads the gateway file.
 enum StandardListeners {
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
         guard case .object(var members) = file.content, let place = members.firstIndex(where: { $0.key == "acme" })
@@ -16,7 +16,8 @@ enum StandardListeners {
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
     }
 
-    /// All of it stands where `acme` does.
+    /// Builds the two implied listeners. Their values take the source position of `acme`, so that problems are reported
+    /// there.
     private static func listeners(_ acme: JSON5Member) -> JSON5Value {
         func value(_ content: JSON5Value.Content) -> JSON5Value {
             JSON5Value(content: content, offset: acme.value.offset, end: acme.value.end)

@@ -1,7 +1,6 @@
 import Posix
 
 extension Field where Value == StickySessions? {
-    /// Of an upstream.
     static var sticky: Field {
         .optional(
             "sticky", .stickySessions, default: nil,

@@ -1,4 +1,4 @@
-/// What would be right instead of a name that does not exist.
+/// Builds the hint for an unknown name: the closest known name, or a list of the known names.
 package enum Suggestion {
     package static func text(for name: String, among known: [String]) -> String {
         if let closest = Spelling.closest(to: name, among: known) { return "did you mean \(closest)?" }

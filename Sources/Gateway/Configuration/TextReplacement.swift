@@ -1,6 +1,7 @@
-/// A part of a gateway file's text and what comes in its place. All the rest stays as the operator wrote it.
+/// A replacement of one range in the source text of a gateway file. The rest of the text stays as the operator wrote
+/// it.
 struct TextReplacement {
-    /// In bytes.
+    /// The byte range to replace.
     var range: Range<Int>
     var text: String
 }
@@ -32,7 +33,8 @@ extension JSON5Value {
 
     subscript(_ key: String) -> JSON5Value? { member(key)?.value }
 
-    /// Of an object, which has `key`.
+    /// Returns the replacement that sets this object's `weight`. A missing weight is inserted after `key`, which the
+    /// object must have.
     func replacement(givingWeight weight: Int, behind key: String) -> TextReplacement {
         if let present = self["weight"] { return TextReplacement(range: present.range, text: "\(weight)") }
         let place = self[key]?.end ?? end

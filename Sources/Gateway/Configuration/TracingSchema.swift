@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == TracingPolicy {
-    /// The `tracing` object of a gateway file.
     static let tracing = object(
         .optional(
             "requestId", .choice, default: TracingPolicy.RequestID.create,

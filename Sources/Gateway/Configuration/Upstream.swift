@@ -1,32 +1,33 @@
 import Posix
 import TLS
 
-/// A named group of backends that answer the same requests.
+/// A named group of backends that serve the same requests.
 package struct Upstream: Equatable, Sendable {
     package var name: String
     package var algorithm: BalancingAlgorithm
-    /// Addresses are unique within the upstream.
+    /// The backends with known IP addresses. Addresses are unique within the upstream.
     package var backends: [Backend]
-    /// DNS names. The routing table has their addresses among `backends`.
+    /// The backends that are configured by DNS name. In the routing table, their resolved addresses are added to
+    /// `backends`.
     package var names: [BackendName]
-    /// nil: the backends are not checked actively and count as usable until requests to them fail.
+    /// The active health check. If nil, backends count as usable until requests to them fail.
     package var health: HealthCheck?
     package var timeouts: UpstreamTimeouts
-    /// How many other backends a request may be sent to after the first one failed it, 0…10. Only a request that
-    /// was not sent, or that is idempotent and got no byte of a response, is ever sent again.
+    /// The number of other backends that a request may be retried on after the first one fails, 0…10. A request is only
+    /// retried if it was never sent, or if it is idempotent and no byte of a response arrived.
     package var retries: Int
     package var retry: RetryPolicy
     package var ejection: EjectionPolicy
     package var limits: LoadLimits
-    /// Over which a backend that comes back gets more and more of its share; zero: all of it at once.
+    /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
     package var slowStart: Nanoseconds
-    /// nil: a client's requests go wherever the algorithm sends them.
+    /// The sticky session settings. If nil, the balancing algorithm alone picks the backend for each request.
     package var sticky: StickySessions?
-    /// Nil: the upstream asks for no number of backends.
+    /// The autoscaling policy, or nil if autoscaling is off.
     package var scaling: ScalingPolicy?
-    /// How the backends are told whose connection it is; nil: they are not.
+    /// The version of the PROXY header to send to backends, or nil to send none.
     package var proxyProtocol: ProxyHeaderVersion?
-    /// Nil: connections to the backends are plain.
+    /// The TLS settings for backend connections, or nil for plain TCP.
     package var tls: TLSClientSettings?
     package var version: BackendVersion
 
@@ -56,7 +57,7 @@ package struct Upstream: Equatable, Sendable {
         self.version = version
     }
 
-    /// As the file has it.
+    /// Creates an upstream from the gateway file's backend list, in which IP addresses and DNS names are mixed.
     init(
         name: String, algorithm: BalancingAlgorithm, entries: [BackendEntry], health: HealthCheck?,
         timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: LoadLimits,
@@ -73,41 +74,42 @@ package struct Upstream: Equatable, Sendable {
     package static let standardRetries = 2
 }
 
-/// Which HTTP is spoken to the backends of an upstream. The raw value is the name in files.
+/// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.
 package enum BackendVersion: String, Hashable, Sendable, CaseIterable {
     case http1
-    /// On connections that many requests share.
+    /// Uses HTTP/2, multiplexing many requests over shared connections.
     case http2
-    /// What the backend chooses in the handshake of TLS; HTTP/1.1 without TLS.
+    /// Uses the version that the backend selects through ALPN, or HTTP/1.1 without TLS.
     case auto
 }
 
-/// How an upstream's next backend is chosen. The raw value is the name in files and in the API.
+/// The load-balancing algorithm of an upstream. The raw value is the keyword in the gateway file and the admin API.
 package enum BalancingAlgorithm: String, Hashable, Sendable, CaseIterable {
-    /// In turn, smoothly by weight; without weights strictly one after the other.
+    /// Smooth weighted round robin. With equal weights, the backends strictly take turns.
     case roundRobin = "round-robin"
-    /// At random, with a probability in proportion to the weight.
+    /// Picks a backend at random, with probability proportional to its weight.
     case random = "random"
-    /// As `roundRobin`, but every backend must state its weight, so that none is forgotten.
+    /// Works like `roundRobin`, but every backend must state its weight so that none is forgotten.
     case weighted = "weighted"
-    /// The fewest running requests in proportion to the weight.
+    /// Picks the backend with the fewest requests in flight relative to its weight.
     case leastConnections = "least-connections"
-    /// Of two drawn at random the one with fewer running requests in proportion to the weight.
+    /// Draws two backends at random and picks the one with fewer requests in flight relative to its weight.
     case leastRequestP2C = "least-request-p2c"
-    /// Of two drawn at random the one that would answer sooner, by its answers of late and its running requests.
+    /// Draws two backends at random and picks the one expected to respond sooner, based on recent latency and requests
+    /// in flight.
     case peakEWMA = "peak-ewma"
-    /// By the client's address, consistently: the same client keeps its backend on every node.
+    /// Hashes the client address consistently, so that a client gets the same backend on every node.
     case ipHash = "ip-hash"
 }
 
 /// One server of an upstream.
 package struct Backend: Equatable, Sendable {
     package var address: SocketAddress
-    /// Its share in relation to the others, 1…1000.
+    /// The backend's share of requests relative to the other backends, 1…1000.
     package var weight: Int
-    /// Takes requests only when no backend without this mark does.
+    /// Whether the backend only gets requests when no regular backend is available.
     package var isBackup: Bool
-    /// The one by which it was found; nil: by its address.
+    /// The DNS name that resolved to this backend, or nil if it was specified by IP address.
     package var name: String?
 
     package init(address: SocketAddress, weight: Int = 1, isBackup: Bool = false, name: String? = nil) {
@@ -118,18 +120,17 @@ package struct Backend: Equatable, Sendable {
     }
 }
 
-/// How long a request waits for its backend.
 package struct UpstreamTimeouts: Equatable, Sendable {
-    /// For the TCP connection, with TLS its handshake too.
+    /// The timeout for establishing the TCP connection, including the TLS handshake.
     package var connect: Nanoseconds
-    /// From the last byte of the request to the head of the response.
+    /// The timeout from the last byte of the request to the head of the response.
     package var response: Nanoseconds
-    /// Without a byte in either direction while a body is on its way.
+    /// The maximum time without a byte in either direction while a body is being transferred.
     package var idle: Nanoseconds
-    /// For which an unused connection is kept.
+    /// The time for which an idle backend connection stays in the pool.
     package var keepAlive: Nanoseconds
-    /// From the head of the request to the last byte of the response, retries and pauses included; nil for no limit.
-    /// Tunnels have none.
+    /// The timeout from the request head to the last byte of the response, including retries and backoff, or nil for no
+    /// limit. It does not apply to tunnels.
     package var total: Nanoseconds?
 
     package init(

@@ -1,7 +1,6 @@
 import TLS
 
 extension Field where Value == TLSClientSettings? {
-    /// Of an upstream.
     static var upstreamTLS: Field {
         .optional(
             "tls", Schema<TLSClientSettings>.upstreamTLS,

@@ -2,7 +2,7 @@ import Posix
 import VirtualIP
 
 extension VirtualAddressProvider {
-    /// As it would be written in a file.
+    /// The provider in the JSON5 syntax of the node file.
     fileprivate var text: String {
         switch self {
         case .loopback: "{ provider: \"loopback\" }"
@@ -13,7 +13,7 @@ extension VirtualAddressProvider {
     }
 }
 
-/// The providers of virtual addresses; the raw value is the name in files.
+/// The values of the `virtualAddress.provider` key.
 private enum ProviderWord: String, CaseIterable {
     case loopback
     case netlink

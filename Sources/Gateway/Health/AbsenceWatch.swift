@@ -1,8 +1,8 @@
 import Posix
 import Raft
 
-/// Which nodes have been gone for so long that what they reported about health is to be withdrawn: they can not take
-/// it back themselves, and must not outvote those who can still look. They report again when they are back.
+/// Tracks which nodes have been absent for so long that their health reports must be withdrawn. An absent node cannot
+/// retract its reports, and they must not outvote the nodes that still probe. A node reports again when it returns.
 package struct AbsenceWatch: Sendable {
     package static let limit = Nanoseconds.seconds(5)
 
@@ -10,12 +10,13 @@ package struct AbsenceWatch: Sendable {
 
     package init() {}
 
-    /// Takes in who of `nodes` is present. One that was never present counts from the first look.
+    /// Records which of `nodes` are present. A node that has never been present counts as absent from the first call
+    /// that lists it.
     package mutating func look(at nodes: [NodeID], present: [NodeID], now: Instant) {
         for node in nodes where present.contains(node) || lastPresent[node] == nil { lastPresent[node] = now }
     }
 
-    /// The absent nodes that `state` still has reports of.
+    /// Returns the absent nodes that still have health reports in `state`.
     package func reporting(in state: ClusterState, now: Instant) -> [NodeID] {
         let absent = lastPresent.filter { now - $0.value > Self.limit }.keys.sorted()
         return absent.filter { node in state.backends.values.contains { $0.verdict(of: node) != nil } }

@@ -1,11 +1,12 @@
-/// To which backends a node sends new requests.
+/// The backends to which this node sends new requests, derived from their administrative mode and health verdicts.
 package struct BackendAvailability: Equatable, Sendable {
-    /// What speaks against a backend.
+    /// A reason to avoid sending requests to a backend.
     package enum Objection: Equatable, Sendable, CustomStringConvertible {
         case mode(BackendMode)
-        /// What this node can not reach itself it avoids, whatever the others say.
+        /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
+        /// nodes report.
         case ownVerdict(HealthVerdict)
-        /// Of the nodes that look.
+        /// The cluster's verdict is that the backend is down, as reported by `nodes` of the nodes that check it.
         case agreedVerdict(HealthVerdict, nodes: Int, of: Int)
 
         package var description: String {
@@ -18,10 +19,10 @@ package struct BackendAvailability: Equatable, Sendable {
         }
     }
 
-    /// How a node stands to a backend.
+    /// Whether this node sends requests to a backend, and if not, why.
     package enum Standing: Equatable, Sendable {
         case takesRequests
-        /// It is tried all the same: its upstream has nothing better.
+        /// The backend is tried despite the reason to avoid it, because its upstream has no better backend.
         case lastResort(Objection)
         case takesNone(Objection)
     }
@@ -29,12 +30,14 @@ package struct BackendAvailability: Equatable, Sendable {
     package private(set) var usable: Set<BackendKey> = []
     private var objections: [BackendKey: Objection] = [:]
 
-    /// Of no configuration.
+    /// Creates an empty value, for use before there is a configuration.
     package init() {}
 
+    /// Computes the usable backends of a configuration.
+    ///
     /// - Parameters:
-    ///   - own: this node's own verdicts.
-    ///   - hasQuorum: without one the agreed verdicts may be old and are not asked.
+    ///   - local: The verdicts of this node's own health checks.
+    ///   - hasQuorum: If false, the cluster's verdicts may be stale and are ignored.
     package init(
         _ configuration: GatewayConfiguration, _ records: [BackendKey: BackendRecord],
         own: [BackendKey: HealthVerdict], hasQuorum: Bool
@@ -60,9 +63,9 @@ package struct BackendAvailability: Equatable, Sendable {
             agreed, nodes: record.reports.count { $0.verdict.status == .down }, of: record.reports.count)
     }
 
-    /// What is tried when something speaks against every backend. Checks find a backend well again seconds after it is, so
-    /// that requests would be refused for nothing; they find out themselves. Whoever answered a check with a refusal is left
-    /// alone: it has said that it wants none.
+    /// Returns the backends to try when there is a reason to avoid every backend of an upstream. Health checks notice a
+    /// recovery only seconds later, so requests act as probes instead of being rejected needlessly. A backend that
+    /// responded to its check with an unexpected status is excluded, because it has declined traffic explicitly.
     private func lastResorts(
         of keys: [BackendKey], _ records: [BackendKey: BackendRecord], _ hasQuorum: Bool
     ) -> [BackendKey] {
@@ -70,12 +73,13 @@ package struct BackendAvailability: Equatable, Sendable {
             let agreed = hasQuorum ? records[key]?.agreedVerdict : nil
             return objections[key]?.isSilence == true && agreed?.isRefusal != true
         }
-        // A node whose cable was out takes a while to find its backends well, and may have the virtual addresses before.
+        // After a network outage, a node may hold the virtual addresses before its own checks succeed again, so prefer
+        // the backends that other nodes reach.
         let reachedByOthers = silent.filter { hasQuorum && records[$0]?.agreedVerdict.status == .up }
         return reachedByOthers.isEmpty ? silent : reachedByOthers
     }
 
-    /// Those that are usable although something speaks against them.
+    /// The backends that are in use despite a reason to avoid them.
     package var doubted: Set<BackendKey> { usable.filter { objections[$0] != nil } }
 
     package func standing(of key: BackendKey) -> Standing {
@@ -83,7 +87,8 @@ package struct BackendAvailability: Equatable, Sendable {
         return usable.contains(key) ? .lastResort(objection) : .takesNone(objection)
     }
 
-    /// What the operator should hear of, in the order of the keys: not that a reason has changed.
+    /// Returns the backends whose usability has changed, sorted by key, for reporting to the operator. A change of only
+    /// the reason is not included.
     package func changes(since former: BackendAvailability) -> [(backend: BackendKey, standing: Standing)] {
         if self == former { return [] }
         return Set(objections.keys).union(former.objections.keys).sorted().compactMap { key in
@@ -97,7 +102,7 @@ package struct BackendAvailability: Equatable, Sendable {
 }
 
 extension BackendAvailability.Objection {
-    /// Checks had no answer from it.
+    /// Whether the backend is down because its health checks failed for a reason other than an unexpected HTTP status.
     fileprivate var isSilence: Bool {
         switch self {
         case .mode: false
@@ -107,6 +112,7 @@ extension BackendAvailability.Objection {
 }
 
 extension HealthVerdict {
-    /// The backend answered its checks, with a status that was not expected. See `ProbeResult.description`.
+    /// Whether the backend is down because it responded to its health checks with an unexpected status. This relies on
+    /// the wording of `ProbeResult.description`.
     fileprivate var isRefusal: Bool { status == .down && reason.hasPrefix("status ") }
 }

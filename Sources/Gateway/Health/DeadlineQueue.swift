@@ -1,6 +1,6 @@
 import Posix
 
-/// Values by deadline, the earliest first: a binary heap.
+/// A priority queue of values with the earliest deadline first, implemented as a binary heap.
 struct DeadlineQueue<Value: Hashable & Sendable>: Hashable, Sendable {
     private struct Entry: Hashable, Sendable {
         let deadline: Instant
@@ -9,7 +9,7 @@ struct DeadlineQueue<Value: Hashable & Sendable>: Hashable, Sendable {
 
     private var heap: [Entry] = []
 
-    /// `Instant.distantFuture` when empty.
+    /// The earliest deadline, or `Instant.distantFuture` if the queue is empty.
     var nextDeadline: Instant { heap.first?.deadline ?? .distantFuture }
 
     mutating func insert(_ value: Value, at deadline: Instant) {
@@ -24,14 +24,14 @@ struct DeadlineQueue<Value: Hashable & Sendable>: Hashable, Sendable {
     /// The value with the earliest deadline.
     var first: Value? { heap.first?.value }
 
-    /// Takes the earliest value out, if its deadline has come.
+    /// Removes and returns the earliest value if its deadline has passed.
     mutating func popDue(at now: Instant) -> Value? {
         guard let first = heap.first, first.deadline <= now else { return nil }
         removeFirst()
         return first.value
     }
 
-    /// Takes the earliest value out; there must be one.
+    /// Removes the earliest value. The queue must not be empty.
     mutating func removeFirst() {
         let last = heap.removeLast()
         guard !heap.isEmpty else { return }

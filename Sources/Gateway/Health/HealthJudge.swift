@@ -1,14 +1,15 @@
-/// Turns a backend's probe results into a verdict: the first result decides at once, after that it takes `rise`
-/// successes or `fall` failures in a row to change it. A backend that stays down for another reason says so after `fall`
-/// results of that.
+/// Turns a backend's probe results into a health verdict. The first result decides immediately. After that, the verdict
+/// changes after `rise` consecutive successes or `fall` consecutive failures. If a backend stays down for a different
+/// reason, the reason is updated after `fall` such results.
 package struct HealthJudge: Sendable {
-    /// nil: no result yet. The reason is that of the result which brought the verdict.
+    /// The current verdict with the reason from the probe result that caused it, or nil before the first result.
     package private(set) var verdict: HealthVerdict?
     private let rise: Int
     private let fall: Int
-    /// Results in a row that speak against the verdict.
+    /// The number of consecutive probe results that contradict the current verdict.
     private var contradictions = 0
-    /// The last result, if the backend is down for a reason that it does not give, and how many like it came in a row.
+    /// The latest failure of a down backend, if it differs from the verdict's reason. `candidateStreak` counts its
+    /// consecutive occurrences.
     private var otherReason: ProbeResult?
     private var otherReasons = 0
 
@@ -17,7 +18,7 @@ package struct HealthJudge: Sendable {
         self.fall = fall
     }
 
-    /// Takes one result in; true when the verdict is another one now.
+    /// Records a probe result and returns true if the verdict changed.
     package mutating func record(_ result: ProbeResult) -> Bool {
         guard let isSuccess = result.isSuccess else { return false }
         let status: HealthStatus = isSuccess ? .up : .down
@@ -33,7 +34,8 @@ package struct HealthJudge: Sendable {
         return true
     }
 
-    /// Takes a failure of a backend that is down; true when it is the reason from now on.
+    /// Records a failure of a backend that is already down, and returns true if the failure becomes the verdict's new
+    /// reason.
     private mutating func explains(_ result: ProbeResult) -> Bool {
         let found = HealthVerdict(.down, reason: result.description)
         if found == verdict {

@@ -3,33 +3,33 @@ import Posix
 import Synchronization
 import TLS
 
-/// Probes backends from a thread of its own, without ever waiting for one of them.
+/// Runs the health checks of all backends on a dedicated thread, using non-blocking I/O.
 package final class HealthProber: Sendable {
     private let orders: ProberOrders
     private let thread: Thread
 
-    /// Starts the thread. `seed` spreads the first probes; `observe` is called on the thread for every result, once
-    /// for each backend.
+    /// Starts the prober thread. `seed` randomizes the timing of the first probes. `observe` is called on the prober
+    /// thread for every result, once for each backend that shares the probe.
     package init(
         seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
     ) throws(SystemError) {
         orders = try ProberOrders()
-        // Made here so that its errors reach the caller; only the new thread ever uses it.
+        // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
         nonisolated(unsafe) let loop = try ProberLoop(orders: orders, seed: seed, observe: observe)
         thread = try Thread(name: "health") { loop.run() }
     }
 
-    /// Takes the place of all targets; unchanged ones keep their verdict. From any thread.
+    /// Replaces all probe targets. Unchanged targets keep their verdict. This method can be called from any thread.
     package func setTargets(_ targets: [ProbeTarget]) { orders.give { $0.targets = targets } }
 
-    /// Ends the thread and waits for it. Call at most once.
+    /// Stops the prober thread and waits for it to exit. Call this at most once.
     package func stop() {
         orders.give { $0.isStopped = true }
         thread.join()
     }
 }
 
-/// What the prober's thread is told; of several lists of targets only the newest counts.
+/// The mailbox of the prober thread. A new list of targets replaces one that has not been read yet.
 private final class ProberOrders: Sendable {
     struct Content {
         var targets: [ProbeTarget]?
@@ -58,7 +58,7 @@ private final class ProberOrders: Sendable {
     }
 }
 
-/// The thread's own: a poller and a timer, the schedule, and the probes that are on their way.
+/// The event loop of the prober thread, which owns the poller, the timer, the schedule and the probes in flight.
 private final class ProberLoop {
     private static let ordersToken: UInt64 = 0
     private static let timerToken = UInt64.max
@@ -68,11 +68,11 @@ private final class ProberLoop {
     private let poller: Poller
     private let timer: TimerDescriptor
     private var schedule: ProbeSchedule
-    /// By the number of the probe, which is its token with the poller too.
+    /// The probes in flight, indexed by probe number, which is also the poller token.
     private var probes: [UInt64: RunningProbe] = [:]
     private var nextComplaint = Instant.zero
 
-    /// Gives a probe, which can not be copied, a place in a dictionary.
+    /// Boxes a noncopyable `Probe` so that it can be stored in a dictionary.
     private final class RunningProbe {
         var probe: Probe
         init(_ probe: consuming Probe) { self.probe = probe }
@@ -155,7 +155,7 @@ private final class ProberLoop {
         finish(ProbeID(number), result)
     }
 
-    /// Closes the probe's connection, which takes it out of the poller.
+    /// Records a probe's result and closes its connection, which also removes it from the poller.
     private func finish(_ id: ProbeID, _ result: ProbeResult) {
         probes[id.number] = nil
         if result.isSuccess == nil { complain(of: result) }

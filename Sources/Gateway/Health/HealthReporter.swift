@@ -1,41 +1,43 @@
 import Posix
 import Raft
 
-/// Compares a node's own verdicts with what the replicated state says of them, and says which changes to propose.
+/// Compares this node's health verdicts with those in the replicated state, and decides which changes to propose.
 ///
-/// Changes are gathered for a moment, so that many at once become one command, and proposed again until the state
-/// shows them. A verdict that changes back in between is never proposed.
+/// Changes are batched briefly into one command and are proposed again until the state reflects them. A verdict that
+/// reverts in the meantime is never proposed.
 package struct HealthReporter: Sendable {
-    /// Changes that fall into this time become one command.
+    /// The delay before a changed verdict is proposed, so that changes close together become one command.
     package static let gathering = Nanoseconds.milliseconds(20)
-    /// A change that the state does not show after this time is proposed again.
+    /// The time after which a change is proposed again if the replicated state does not reflect it yet.
     package static let patience = Nanoseconds.seconds(1)
-    /// All verdicts are compared this often at the most, since others change the state too.
+    /// The minimum interval between full comparisons with the replicated state. They are needed because other nodes
+    /// change the state too.
     package static let sweepInterval = Nanoseconds.seconds(2)
-    /// Changes in one command; the rest goes into the next.
+    /// The maximum number of verdict changes in one command. The rest go into the next command.
     package static let maximumChanges = 1_000
 
     package let node: NodeID
-    /// A backend that is checked but has no verdict yet is absent, so that the report from before a restart stands.
+    /// This node's verdict on each backend. A checked backend has no entry until its first verdict, so that the report
+    /// from before a restart remains valid.
     private var own: [BackendKey: HealthVerdict] = [:]
     private var checked: Set<BackendKey> = []
-    /// When to look at a backend whose verdict may differ from the state.
+    /// The time at which to recheck each backend whose verdict may differ from the replicated state.
     private var pending: [BackendKey: Instant] = [:]
     private var nextSweep = Instant.zero
-    /// To be set when the state may be another one than at the last `report`.
+    /// The caller sets this flag when the replicated state may have changed since the last call to `report`.
     package var stateHasChanged = true
-    /// False while there is nobody who could take a report.
+    /// False while there is no leader with a quorum that could accept a health report.
     package var isHeard = true
 
     package init(node: NodeID) { self.node = node }
 
-    /// When `report` wants to be called next.
+    /// The time at which `report` should be called next.
     package var nextDeadline: Instant {
         guard isHeard else { return .distantFuture }
         return pending.values.reduce(stateHasChanged ? nextSweep : .distantFuture) { min($0, $1) }
     }
 
-    /// The backends of a new configuration. Verdicts on those that are still checked stay.
+    /// Switches to the backends of a new configuration, keeping the verdicts on those that are still checked.
     package mutating func replaceBackends(of configuration: GatewayConfiguration) {
         checked = Set(configuration.probeTargets().map(\.backend))
         let before = own
@@ -48,14 +50,14 @@ package struct HealthReporter: Sendable {
         stateHasChanged = true
     }
 
-    /// The node came to a verdict. One on a backend that is no longer checked comes too late and is left out.
+    /// Records a new local verdict. A late verdict on a backend that is no longer checked is ignored.
     package mutating func observe(_ verdict: HealthVerdict, on backend: BackendKey, at now: Instant) {
         if own[backend].map({ verdict.saysTheSame(as: $0) }) == true || !checked.contains(backend) { return }
         own[backend] = verdict
         pending[backend] = now + HealthReporter.gathering
     }
 
-    /// The changes to propose now; nil for none.
+    /// Returns the verdict changes to propose now, or nil if there are none.
     package mutating func report(
         comparedWith state: ClusterState, at now: Instant, stamp: WallTime
     ) -> HealthReportChange? {
@@ -87,7 +89,7 @@ package struct HealthReporter: Sendable {
 }
 
 extension HealthVerdict {
-    /// Only of a backend that is down others want to know why.
+    /// Returns true if the two verdicts need no new report. The reason only matters if the backend is down.
     fileprivate func saysTheSame(as other: HealthVerdict) -> Bool {
         status == other.status && (status != .down || reason == other.reason)
     }

@@ -2,18 +2,18 @@ import Glibc
 import Posix
 import TLS
 
-/// One probe on its way: a connection, with TLS where the backend has it, and for HTTP a request and the beginning of its
-/// response.
+/// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and for HTTP a request and the
+/// start of its response.
 struct Probe: ~Copyable {
     private let socket: CallSocket
     private let kind: HealthCheck.Probe
     private let address: SocketAddress
     private let version: BackendVersion
     private var hasAsked = false
-    /// Of a request over HTTP/2.
+    /// The HTTP/2 state, if the health check request uses HTTP/2.
     private var call: ProbeCall?
 
-    /// Begins to connect.
+    /// Starts a non-blocking connect to the backend.
     init(_ target: ProbeTarget) throws(HTTPCallFailure) {
         let address = target.backend.address
         let socket = try CallSocket(to: address, introduction: target.introduces.map(ProxyHeaderWriter.own) ?? [])
@@ -35,7 +35,8 @@ struct Probe: ~Copyable {
 
     var descriptor: Int32 { socket.descriptor }
 
-    /// Goes as far as it can without waiting; the result when there is one. Call it whenever the socket is ready.
+    /// Makes as much progress as possible without blocking, and returns the result once there is one. Call this
+    /// whenever the socket is ready.
     mutating func advance() -> ProbeResult? {
         do throws(HTTPCallFailure) {
             if !hasAsked {
@@ -50,12 +51,12 @@ struct Probe: ~Copyable {
             } while try socket.receive()
             return nil
         } catch {
-            // A status that came before the failure counts.
+            // A status that arrived before the connection failed still counts as the result.
             return (hasAsked ? try? judge() : nil) ?? ProbeResult(error)
         }
     }
 
-    /// The request to send after the handshake; nil for a TCP check.
+    /// Builds the request to send after the handshake, or returns nil for a TCP check.
     private mutating func request() -> [UInt8]? {
         let host: String
         switch kind {
@@ -71,7 +72,7 @@ struct Probe: ~Copyable {
         return call?.takeOutput()
     }
 
-    /// Nil while the status is not there.
+    /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
     private mutating func judge() throws(HTTPCallFailure) -> ProbeResult? {
         if call != nil {
             defer { socket.input = [] }
@@ -104,7 +105,6 @@ extension ProbeResult {
 }
 
 extension HealthCheck.Probe {
-    /// What the backend may choose from in the handshake of TLS.
     fileprivate func offer(_ version: BackendVersion) -> ApplicationProtocol.Offer {
         switch (self, version) {
         case (.tcp, _), (.http, .http1): .none

@@ -1,20 +1,21 @@
-/// The request of a health check over HTTP/2, without a socket: bytes come in and go out. Its connection has this one stream.
+/// The client side of a health check over HTTP/2, without I/O: bytes go in and bytes come out. The connection has a
+/// single stream.
 struct ProbeCall {
     private static let stream: Int32 = 1
-    /// Of an answer that is looked at, and of its head while that comes in pieces.
+    /// The maximum number of response body bytes that are retained for inspection.
     private static let answerBytes = 1024
     private static let headBytes = 64 << 10
 
     private let check: HealthCheck.Probe
     private var unsent: [UInt8] = []
-    /// The beginning of a frame.
+    /// The received bytes that do not yet form a complete frame.
     private var unread: [UInt8] = []
     private var hasSettings = false
     private var decoder = FieldDecoder()
     private var head: [UInt8] = []
     private var endsWithHead = false
     private var status: Int?
-    /// `grpc-status`.
+    /// The value of the `grpc-status` field, once it has been received.
     private var callStatus: Int?
     private var answer: [UInt8] = []
     private var isEnded = false
@@ -42,10 +43,10 @@ struct ProbeCall {
         if !body.isEmpty { say(.data, .endStream, on: Self.stream, body) }
     }
 
-    /// Gives back what it holds.
+    /// Frees the memory of the HPACK decoder.
     func end() { decoder.deallocate() }
 
-    /// `HealthCheckRequest` with its one field, behind the head that each message of gRPC has.
+    /// Encodes a `HealthCheckRequest` with its single field, preceded by the 5-byte gRPC message prefix.
     private static func message(asking service: String) -> [UInt8] {
         let name = Array(service.utf8)
         let text: [UInt8] = name.isEmpty ? [] : [0x0a, UInt8(name.count)] + name
@@ -75,7 +76,7 @@ struct ProbeCall {
         }
     }
 
-    // Frames.
+    // MARK: Frames
 
     private mutating func say(
         _ kind: FrameKind, _ flags: FrameFlags = [], on stream: Int32 = 0, _ payload: [UInt8] = []
@@ -87,13 +88,13 @@ struct ProbeCall {
         unsent += payload
     }
 
-    /// What is to be sent now.
+    /// Removes and returns the bytes that are ready to be sent.
     mutating func takeOutput() -> [UInt8] {
         defer { unsent = [] }
         return unsent
     }
 
-    /// Takes what came; the result as soon as there is one.
+    /// Processes received bytes and returns the probe's result as soon as there is one.
     mutating func receive(_ bytes: [UInt8]) -> ProbeResult? {
         unread += bytes
         while result == nil, unread.count >= FrameHead.byteCount {
@@ -110,7 +111,7 @@ struct ProbeCall {
         return result
     }
 
-    /// False for what is none of HTTP/2.
+    /// Handles one frame. Returns false if the frame is not valid HTTP/2.
     private mutating func take(_ kind: FrameKind?, _ frame: FrameHead, _ payload: UnsafeRawBufferPointer) -> Bool {
         let isAnswer = frame.flags.contains(.acknowledgement)
         switch kind {
@@ -173,7 +174,7 @@ struct ProbeCall {
             guard isEnded else { return nil }
             guard status == 200 else { return .status(status, isExpected: false) }
             if let callStatus, callStatus != 0 { return .callFailed(callStatus) }
-            // `HealthCheckResponse` has one field, which is 1 for SERVING.
+            // `HealthCheckResponse` has a single field, in which 1 means SERVING.
             return .answered(isServing: answer.dropFirst(5).elementsEqual([0x08, 1]))
         }
     }

@@ -2,29 +2,29 @@ import Glibc
 import Posix
 import TLS
 
-/// What one probe of a backend came to.
+/// The outcome of one health check of a backend.
 package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
     case connected
     case status(Int, isExpected: Bool)
-    /// What the backend's gRPC health service says.
+    /// The backend's gRPC health service responded with this serving status.
     case answered(isServing: Bool)
-    /// That service could not be called, with the status of the call.
+    /// The call to the gRPC health service failed with this gRPC status.
     case callFailed(Int)
-    /// The error number with which connecting or reading failed.
+    /// Connecting or reading failed with this errno.
     case failed(Int32)
-    /// It accepts connections, but none that can be trusted.
+    /// The backend accepts connections, but the TLS handshake or certificate verification failed.
     case notSecured(ServerFault)
-    /// This node has nothing to secure connections with, for this reason.
+    /// This node cannot load the TLS files that it needs for the backend, for the given reason.
     case unusableFiles(String)
     case timedOut(after: Nanoseconds)
     /// The backend closed the connection before it sent a status line.
     case closedWithoutResponse
-    /// What came is not the beginning of an HTTP response.
+    /// The received bytes are not the start of an HTTP response.
     case notHTTP
-    /// This machine was out of descriptors, ports or memory: says nothing about the backend.
+    /// This machine ran out of file descriptors, ports or memory, so the probe says nothing about the backend.
     case inconclusive(Int32)
 
-    /// A system call on a probe's socket that failed with `code`.
+    /// Classifies the errno of a failed system call on a probe's socket.
     package init(failure code: Int32) {
         switch code {
         case EMFILE, ENFILE, ENOMEM, ENOBUFS, EADDRNOTAVAIL: self = .inconclusive(code)
@@ -32,7 +32,7 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// nil: the probe counts neither way.
+    /// Whether the probe succeeded, or nil if it was inconclusive.
     package var isSuccess: Bool? {
         switch self {
         case .connected: true
@@ -43,7 +43,7 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// The reason as people read it in the status.
+    /// The human-readable reason that the status output shows.
     package var description: String {
         switch self {
         case .connected: "connected"

@@ -1,19 +1,19 @@
 import Posix
 import TLS
 
-/// Names one probe among all that a schedule ever starts; from 1.
+/// Identifies one probe among all that a `ProbeSchedule` ever starts. Numbers start at 1.
 package struct ProbeID: Hashable, Sendable {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
 }
 
-/// A probe's result and where it leaves the backend.
+/// A probe's result together with the backend's resulting health verdict.
 package struct HealthObservation: Equatable, Sendable {
     package var backend: BackendKey
-    /// nil while every result was inconclusive.
+    /// The backend's verdict, or nil as long as every result has been inconclusive.
     package var verdict: HealthVerdict?
     package var result: ProbeResult
-    /// The verdict is another one than before this result.
+    /// Whether the backend's verdict changed with this result.
     package var isChange: Bool
 
     package init(backend: BackendKey, verdict: HealthVerdict?, result: ProbeResult, isChange: Bool) {
@@ -24,36 +24,36 @@ package struct HealthObservation: Equatable, Sendable {
     }
 }
 
-/// Decides when which backend is probed, and what the results mean. Pure: time and results come in, probes to start
-/// and to give up come out.
+/// Decides when each backend is probed and evaluates the results. This is a pure state machine: it takes the time and
+/// probe results, and returns the probes to start or abandon.
 package struct ProbeSchedule: Sendable {
     package enum Action: Equatable, Sendable {
         case start(ProbeID, ProbeTarget)
-        /// The probe's time is up, or its target is gone. Its result is no longer wanted.
+        /// Cancel the probe and discard its result, because it timed out or its target was removed.
         case abandon(ProbeID)
         case report(HealthObservation)
     }
 
-    /// Probes that run at a time; further ones wait until one has ended.
+    /// The maximum number of probes in flight. Further probes wait until one finishes.
     package static let maximumRunning = 256
-    /// Fresh targets get their first probe within this time, spread evenly.
+    /// The window over which the first probes of new targets are spread uniformly.
     package static let spread = Nanoseconds.seconds(1)
 
     private struct Slot: Sendable {
         let target: ProbeTarget
         var backends: [BackendKey] = []
-        /// Those of them that have not been told the verdict.
+        /// The backends that share this probe but have not been notified of its verdict yet.
         var newcomers: [BackendKey] = []
         var judge: HealthJudge
         var running: ProbeID?
         var nextStart: Instant
     }
 
-    /// Targets that differ only in their upstream share a slot.
+    /// The state of each probe target. Targets that differ only in their upstream share one entry.
     private var slots: [ProbeTarget: Slot] = [:]
-    /// Every slot that has no probe running, once.
+    /// The next start time of each target that has no probe in flight. Each such target appears once.
     private var starts = DeadlineQueue<ProbeTarget>()
-    /// Of running probes, and of some that have ended.
+    /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
     private var timeouts = DeadlineQueue<ProbeID>()
     private var running: [ProbeID: ProbeTarget] = [:]
     private var random: RandomSource
@@ -61,18 +61,17 @@ package struct ProbeSchedule: Sendable {
 
     package init(seed: UInt64) { random = RandomSource(seed: seed) }
 
-    /// When `turn` wants to be called next.
+    /// The time at which `turn` should be called next.
     package var nextDeadline: Instant {
         running.count < ProbeSchedule.maximumRunning
             ? min(starts.nextDeadline, timeouts.nextDeadline) : timeouts.nextDeadline
     }
 
-    /// The verdict on a backend so far.
     package func verdict(on backend: BackendKey) -> HealthVerdict? {
         slots.values.first { $0.backends.contains(backend) }?.judge.verdict
     }
 
-    /// Takes the place of all targets. Unchanged ones keep their verdict and their rhythm.
+    /// Replaces all probe targets. Unchanged targets keep their verdict and their schedule.
     package mutating func replaceTargets(_ targets: [ProbeTarget], at now: Instant) -> [Action] {
         let before = slots
         slots = [:]
@@ -105,7 +104,7 @@ package struct ProbeSchedule: Sendable {
         return now + Nanoseconds(UInt64.random(in: 0...latest, using: &random))
     }
 
-    /// Gives up what is overdue and starts what is due.
+    /// Abandons the probes that have timed out and starts those that are due.
     package mutating func turn(at now: Instant) -> [Action] {
         var actions: [Action] = []
         while let probe = timeouts.popDue(at: now) {
@@ -126,7 +125,8 @@ package struct ProbeSchedule: Sendable {
         return actions
     }
 
-    /// Takes a probe's result in, which is one for each backend that shares it; none when the probe had been given up before.
+    /// Records a probe's result and returns one observation for each backend that shares the probe. Returns none if the
+    /// probe was already abandoned.
     package mutating func finish(_ probe: ProbeID, _ result: ProbeResult, at now: Instant) -> [HealthObservation] {
         guard let key = running.removeValue(forKey: probe), var slot = slots[key] else { return [] }
         slot.running = nil

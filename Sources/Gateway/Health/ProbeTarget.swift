@@ -1,11 +1,11 @@
 import Posix
 import TLS
 
-/// A backend and how it is checked.
+/// A backend together with the settings for its health check.
 package struct ProbeTarget: Hashable, Sendable {
     package var backend: BackendKey
     package var check: HealthCheck
-    /// The backend wants every connection to begin with a PROXY header.
+    /// The version of the PROXY header that must start every connection to the backend, or nil for none.
     package var introduces: ProxyHeaderVersion?
     package var security: BackendSecurity
     package var version: BackendVersion
@@ -21,7 +21,8 @@ package struct ProbeTarget: Hashable, Sendable {
         self.version = version
     }
 
-    /// The same for all upstreams that check this address in this way: they share its probes.
+    /// The target without its upstream name. Upstreams that check the same address in the same way have equal keys and
+    /// share probes.
     var shared: ProbeTarget {
         var target = self
         target.backend.upstream = ""
@@ -30,7 +31,7 @@ package struct ProbeTarget: Hashable, Sendable {
 }
 
 extension GatewayConfiguration {
-    /// Every backend that is checked.
+    /// Returns a probe target for every backend that has a health check.
     package func probeTargets(_ securities: BackendSecurities = .none) -> [ProbeTarget] {
         upstreams.flatMap { upstream -> [ProbeTarget] in
             guard let check = upstream.health else { return [] }
@@ -46,7 +47,7 @@ extension GatewayConfiguration {
 }
 
 extension HealthCheck {
-    /// The same, asking for `name` if it has none of its own.
+    /// Returns the health check with `name` as its host, unless it configures a host itself.
     fileprivate func asking(for name: String?) -> HealthCheck {
         var check = self
         switch probe {

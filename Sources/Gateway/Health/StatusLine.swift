@@ -1,13 +1,14 @@
-/// The beginning of an HTTP/1 response, for those who ask a server only whether it answers (RFC 9112 section 4).
+/// The result of parsing an HTTP/1 status line, for callers that only need the status code (RFC 9112 section 4).
 package enum StatusLine: Equatable, Sendable {
-    /// Interim responses that may come before the final one, all together.
+    /// The maximum number of bytes to buffer while skipping an interim (1xx) response.
     private static let interimBytes = 64 << 10
 
     case status(Int)
     case incomplete
     case invalid
 
-    /// That of the final response. The interim ones before it are taken out of `bytes` (RFC 9110 section 15.2).
+    /// Parses the status line of the final response, removing any interim responses before it from `bytes` (RFC 9110
+    /// section 15.2).
     package static func final(in bytes: inout [UInt8]) -> StatusLine {
         while true {
             let line = StatusLine(beginningOf: bytes)
@@ -35,7 +36,7 @@ package enum StatusLine: Equatable, Sendable {
         self = isRight && code >= 100 ? .status(code) : .invalid
     }
 
-    /// Behind the first empty line.
+    /// Returns the offset just past the first empty line, or nil if there is none.
     private static func headEnd(in bytes: [UInt8]) -> Int? {
         var lineStart = 0
         for (index, byte) in bytes.enumerated() where byte == .lineFeed {

@@ -1,10 +1,10 @@
 import Raft
 
-/// Which nodes reach a backend of which upstream, by what they reported. Backends that are switched off do not count, nor do
-/// those that nobody reaches or checks.
+/// Records which nodes can reach at least one backend of each upstream, according to their health reports. Backends
+/// that are not enabled are ignored, as are upstreams that no node reaches or checks.
 package struct UpstreamReach: Sendable {
     private struct Nodes: Equatable, Sendable {
-        /// They have checked a backend.
+        /// The nodes that have reported on at least one backend of the upstream.
         var judging: Set<NodeID> = []
         var reaching: Set<NodeID> = []
     }
@@ -20,11 +20,11 @@ package struct UpstreamReach: Sendable {
         upstreams = upstreams.filter { !$0.value.reaching.isEmpty }
     }
 
-    /// The upstreams of which other nodes reach a backend, and `node` has found none that it does.
+    /// Returns the upstreams that other nodes can reach but in which `node` has found no reachable backend.
     package func lost(by node: NodeID) -> [String] {
         upstreams.filter { $0.value.judging.contains(node) && !$0.value.reaching.contains(node) }.keys.sorted()
     }
 
-    /// Whether `node` has yet to check backends that others reach, as one that has just begun.
+    /// Returns true if `node` has not yet checked an upstream that other nodes reach, as happens right after it starts.
     package func isUnknown(to node: NodeID) -> Bool { upstreams.contains { !$0.value.judging.contains(node) } }
 }

@@ -2,14 +2,13 @@ import Posix
 import Raft
 
 extension LiveDocument {
-    /// Somebody who came near a rate limit, or beyond it.
+    /// A rate limit key that is close to its limit or has exceeded it.
     package struct LimitedKey: Codable, Sendable {
-        /// The limit's name.
         package var limit: String
-        /// Whose requests are counted: an address, a route or a header.
+        /// The value by which requests are counted: a client address, a route or a header value.
         package var subject: String
         package var requestsPerMinute: Int
-        /// Those that got 429, or would have in a dry run.
+        /// The requests per minute that got 429, or would have if the limit were not a dry run.
         package var refusedPerMinute: Int
 
         package init(limit: String, subject: String, requestsPerMinute: Int, refusedPerMinute: Int) {
@@ -22,7 +21,7 @@ extension LiveDocument {
 }
 
 extension StatusSources {
-    /// Of all nodes together, the most refused first.
+    /// The busiest rate limit keys, summed over all nodes and sorted by rejected requests in descending order.
     var limitedKeys: [LiveDocument.LimitedKey] {
         var sums: [[String]: LiveDocument.LimitedKey] = [:]
         for key in directory.members.flatMap({ busyKeys(of: $0.id) }) {
@@ -51,7 +50,8 @@ extension StatusSources {
 extension BusyKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         limit = try reader.readText("limit", limit: BusyTable.Limit.textBytes)
-        // What is no UTF-8 grows when it is shown.
+        // Each invalid UTF-8 byte in the key has become a three-byte replacement character, so allow three times the
+        // length.
         subject = try reader.readText("limited key", limit: 3 * BusyTable.Limit.textBytes)
         requests = try reader.read()
         refused = try reader.read()

@@ -2,13 +2,13 @@ import Posix
 import Raft
 
 extension LiveDocument {
-    /// The requests that a route took.
+    /// The current traffic of one route.
     package struct Route: Codable, Sendable {
         package var name: String
         package var requestsPerSecond: Double
-        /// Responses of class 5xx.
+        /// The rate of 5xx responses.
         package var errorsPerSecond: Double
-        /// From head to last byte.
+        /// The mean time from the request head to the last byte of the response.
         package var meanMilliseconds: Double
 
         package init(
@@ -23,7 +23,7 @@ extension LiveDocument {
 }
 
 extension StatusSources {
-    /// Of all nodes together, the busiest first.
+    /// The busiest routes, summed over all nodes and sorted by request rate in descending order.
     var busiestRoutes: [LiveDocument.Route] {
         var routes: [String: LiveDocument.Route] = [:]
         for traffic in directory.members.compactMap({ routeTraffic(of: $0.id) }) {

@@ -1,15 +1,16 @@
 import Posix
 import Raft
 
-/// The answer of `GET /v1/live`: what the cluster does at the moment, as the answering node knows it. Rates are those
-/// of the last second.
+/// The response body of `GET /v1/live`: the cluster's current traffic as the responding node sees it. Rates cover the
+/// last second.
 package struct LiveDocument: Codable, Sendable {
     package struct Rates: Codable, Sendable {
         package var requestsPerSecond: Double
-        /// Responses of class 5xx.
+        /// The rate of 5xx responses.
         package var errorsPerSecond: Double
         package var retriesPerSecond: Double
-        /// Of the requests that ended, from head to last byte; null when there was none.
+        /// The median latency of completed requests, from the request head to the last response byte. Null if no
+        /// request completed.
         @NullIfAbsent package var p50Milliseconds: Double?
         @NullIfAbsent package var p90Milliseconds: Double?
         @NullIfAbsent package var p99Milliseconds: Double?
@@ -23,39 +24,39 @@ package struct LiveDocument: Codable, Sendable {
     package struct Node: Codable, Sendable {
         package var id: UInt64
         package var name: String
-        /// False while nothing of its last seconds is known: it is dead, or has just begun.
+        /// False if there is no recent sample from the node, because it is unreachable or has just started.
         package var known: Bool
         package var rates: Rates
         package var activeRequests: Int
         package var clientConnections: Int
         package var receivedBytesPerSecond: Double
         package var sentBytesPerSecond: Double
-        /// Its busiest.
+        /// The node's busiest upstreams.
         package var upstreams: [Upstream]
     }
 
-    /// The whole cluster at one moment.
+    /// The rates of the whole cluster at one point in time.
     package struct Point: Codable, Sendable {
         package var at: String
         package var rates: Rates
     }
 
-    /// RFC 3339.
+    /// The time of the document in RFC 3339 format.
     package var at: String
     package var total: Rates
     package var nodes: [Node]
-    /// Over all nodes, in the order of the configuration.
+    /// The rates of each upstream, summed over all nodes, in configuration order.
     package var upstreams: [Upstream]
-    /// The busiest, over all nodes. Absent in what older programs answer.
+    /// The busiest routes, summed over all nodes. Older versions omit this key.
     package var routes: [Route]?
-    /// Who comes near the rate limits, or beyond them. Absent in what older programs answer.
+    /// The rate limit keys that are close to their limit or have exceeded it. Older versions omit this key.
     package var limits: [LimitedKey]?
 
     package var point: Point { Point(at: at, rates: total) }
 }
 
 extension StatusSources {
-    /// A sample that is older tells nothing of the present.
+    /// A traffic sample that is older than this is ignored as out of date.
     private static let sampleLimit = Nanoseconds.seconds(3)
 
     package func liveDocument(at time: WallTime) -> LiveDocument {
@@ -96,16 +97,16 @@ extension LiveDocument.Node {
 }
 
 extension LiveDocument.Rates {
-    /// Of whole nodes.
+    /// Sums the rates of whole nodes.
     fileprivate init(_ samples: [LiveSample]) {
         let upstreams = samples.flatMap { sample in sample.upstreams.map { (sample.span, $0) } }
         self.init(upstreams)
-        // These know of requests without a route, too.
+        // Use the per-node totals, which also include requests that matched no route.
         requestsPerSecond = samples.reduce(0) { $0 + Double($1.requests) / $1.span.seconds }
         errorsPerSecond = samples.reduce(0) { $0 + Double($1.errors) / $1.span.seconds }
     }
 
-    /// Of upstreams at nodes.
+    /// Sums the rates of per-upstream samples, which may come from different nodes.
     fileprivate init(_ parts: [(span: Nanoseconds, upstream: LiveSample.Upstream)]) {
         var durations = LatencyHistogram()
         for part in parts { durations.add(part.upstream.durations) }

@@ -1,12 +1,12 @@
 import FoundationEssentials
 import Posix
 
-/// Everything that a watcher of the cluster is told about, at one moment.
+/// Everything that the admin API's event stream publishes about the cluster, captured at one moment.
 package struct LiveView: Sendable {
     package var node: NodeDocument
     package var status: StatusDocument
     package var live: LiveDocument
-    /// Of the last minutes, oldest first, with the present one.
+    /// The cluster's rates over the last few minutes, oldest first and including the current point.
     package var history: [LiveDocument.Point]
     package var journal: Journal
 
@@ -21,24 +21,25 @@ package struct LiveView: Sendable {
     }
 }
 
-/// What a watcher has asked for.
+/// The topics and starting point that an event stream client has requested.
 package struct LiveSubscription: Equatable, Sendable {
-    /// The name of a kind of message, as server-sent events have them.
+    /// A message type, which is sent as the `event` field of a server-sent event.
     package enum Topic: String, CaseIterable, Sendable {
-        /// Which node answers; once, at the beginning.
+        /// Identifies the responding node. Sent once, at the start of the stream.
         case hello
-        /// The last minutes of the whole cluster; once, at the beginning.
+        /// The cluster's rates over the last few minutes. Sent once, at the start of the stream.
         case history
-        /// Who leads, holds the addresses and is healthy: at once when that changes, and with every sample.
+        /// The cluster status, including leader, address holders and health. Sent whenever it changes, and with every
+        /// sample.
         case status
-        /// Rates and latencies, once a second.
+        /// The current rates and latencies. Sent once per second.
         case sample
-        /// An entry of the journal. Its sequence number is the message's id.
+        /// A journal entry. Its sequence number is the `id` of the server-sent event.
         case event
     }
 
     package var topics: Set<Topic>
-    /// Only later events; nil for all that are kept.
+    /// Only journal events with a higher sequence number are sent. If nil, all retained events are sent.
     package var after: UInt64?
 
     package init(topics: Set<Topic> = Set(Topic.allCases), after: UInt64? = nil) {
@@ -47,8 +48,8 @@ package struct LiveSubscription: Equatable, Sendable {
     }
 }
 
-/// Makes messages for watchers of what has changed from one view to the next: server-sent events (WHATWG HTML,
-/// section 9.2), UTF-8, one line of JSON each.
+/// Turns the changes between successive views of the cluster into server-sent events (WHATWG HTML, section 9.2). Each
+/// event carries one line of UTF-8 JSON.
 package struct LiveFeed {
     package typealias Topic = LiveSubscription.Topic
     package typealias Message = (topic: Topic, bytes: [UInt8])
@@ -59,7 +60,7 @@ package struct LiveFeed {
 
     package init() {}
 
-    /// For those who were greeted before.
+    /// Returns the messages that bring existing subscribers up to date with `view`.
     package mutating func messages(on view: LiveView) -> [Message] {
         var messages: [Message] = []
         let isSampled = sampledAt != view.live.at
@@ -74,7 +75,7 @@ package struct LiveFeed {
         return messages
     }
 
-    /// For one who has just come. `messages` goes on from the same view.
+    /// Returns the first messages for a new subscriber. Later updates from `messages` must continue from the same view.
     package static func greeting(_ subscription: LiveSubscription, _ view: LiveView) -> [UInt8] {
         var messages = [
             message(.hello, view.node), message(.history, view.history), message(.status, view.status),
@@ -82,11 +83,12 @@ package struct LiveFeed {
         ]
         messages += events(view.journal, after: subscription.after ?? 0)
         let wanted = messages.filter { subscription.topics.contains($0.topic) }
-        // A dropped connection is made again after a second, elsewhere if the page knows how.
+        // The `retry` field makes the client reconnect one second after a disconnect, to another node if the page
+        // supports that.
         return Array("retry: 1000\n\n".utf8) + wanted.flatMap(\.bytes)
     }
 
-    /// Keeps what lies between from taking the connection for dead.
+    /// An empty comment that keeps proxies from timing out an idle event stream.
     package static let heartbeat = Array(":\n\n".utf8)
 
     private static func events(_ journal: Journal, after sequence: UInt64) -> [Message] {
@@ -105,7 +107,8 @@ package struct LiveFeed {
 }
 
 extension StatusDocument {
-    /// What is no news when it changes, taken out.
+    /// The status without fields that change constantly, such as log indexes and request counts, for detecting
+    /// meaningful changes.
     fileprivate var withoutFigures: StatusDocument {
         var status = self
         for index in status.nodes.indices {

@@ -1,9 +1,10 @@
 import Posix
 
-/// The binary form for other nodes.
+/// The wire format in which a traffic sample is sent to peers.
 extension LiveSample: BinaryCodable {
     enum CodingLimit {
-        /// The busiest upstreams are told; their sum covers all.
+        /// The maximum number of upstreams in an encoded sample. Only the busiest are sent, but the node's totals cover
+        /// all of them.
         static let upstreams = 24
     }
 

@@ -1,13 +1,12 @@
 import Posix
 
-/// What one node did in a span of about a second.
+/// The traffic that one node handled during an interval of about one second.
 package struct LiveSample: Equatable, Sendable {
-    /// Of requests to one upstream.
     package struct Upstream: Equatable, Sendable {
         package var name: String
-        /// Those that ended, with or without a response.
+        /// The number of requests that ended, with or without a response.
         package var requests: UInt64
-        /// Responses of class 5xx.
+        /// The number of 5xx responses.
         package var errors: UInt64
         package var retries: UInt64
         package var durations: LatencyHistogram
@@ -22,12 +21,12 @@ package struct LiveSample: Equatable, Sendable {
     }
 
     package var span: Nanoseconds
-    /// Requests whose head was read, those without a route included.
+    /// The number of requests whose head was read, including those that matched no route.
     package var requests: UInt64
     package var errors: UInt64
     package var bytesReceived: UInt64
     package var bytesSent: UInt64
-    /// At the end of the span.
+    /// The number of requests in flight at the end of the interval.
     package var activeRequests: Int
     package var clientConnections: Int
     package var upstreams: [Upstream]
@@ -47,13 +46,13 @@ package struct LiveSample: Equatable, Sendable {
     }
 }
 
-/// Makes samples of counters that only rise.
+/// Produces traffic samples from the differences between successive readings of monotonic counters.
 package struct LiveSampler: Sendable {
     private var last: (at: Instant, proxy: ProxyStatistics, upstreams: [String: UpstreamMeasures])?
 
     package init() {}
 
-    /// What happened since the call before; nil at the first.
+    /// Returns the traffic since the previous call, or nil on the first call.
     package mutating func sample(
         _ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamMeasures)], at now: Instant
     ) -> LiveSample? {
@@ -67,7 +66,7 @@ package struct LiveSampler: Sendable {
             bytesSent: proxy.bytesSent &- earlier.proxy.bytesSent, activeRequests: proxy.activeRequests,
             clientConnections: proxy.clientConnections,
             upstreams: upstreams.map { name, measures in
-                // An upstream that was removed and came back begins at zero.
+                // The counters of an upstream restart at zero if it was removed and added again.
                 let known = earlier.upstreams[name].flatMap { $0.responseCount <= measures.responseCount ? $0 : nil }
                 let before = known ?? UpstreamMeasures()
                 return LiveSample.Upstream(

@@ -1,15 +1,16 @@
 import Posix
 
-/// What a node's busiest routes did in about a second.
+/// The traffic of a node's busiest routes during an interval of about one second.
 package struct RouteTraffic: Equatable, Sendable {
     package struct Route: Equatable, Sendable {
-        /// As metrics and logs call it.
+        /// The route's name as it appears in metrics and logs.
         package var label: String
-        /// Those that ended with a response; without tunnels, which last as long as they like.
+        /// The number of requests that ended with a response. Tunnels are excluded because they can last arbitrarily
+        /// long.
         package var requests: UInt64
-        /// Responses of class 5xx.
+        /// The number of 5xx responses.
         package var errors: UInt64
-        /// From the head to the last byte, of all requests together.
+        /// The time from request head to last response byte, summed over all requests.
         package var duration: Nanoseconds
 
         package init(label: String, requests: UInt64, errors: UInt64, duration: Nanoseconds) {
@@ -26,7 +27,7 @@ package struct RouteTraffic: Equatable, Sendable {
     }
 
     package var span: Nanoseconds
-    /// The busiest first; none where nobody asks for anything.
+    /// The routes that had traffic, busiest first.
     package var routes: [Route]
 
     package init(span: Nanoseconds = .seconds(1), routes: [Route] = []) {
@@ -35,7 +36,7 @@ package struct RouteTraffic: Equatable, Sendable {
     }
 }
 
-/// Finds the busiest routes by counters that only rise.
+/// Finds the busiest routes from the differences between successive readings of monotonic counters.
 package struct RouteSampler: Sendable {
     private struct Load: Equatable {
         var requests: UInt64
@@ -47,7 +48,8 @@ package struct RouteSampler: Sendable {
 
     package init() {}
 
-    /// Nil where the sample before still counts. `measures` is asked only when there was traffic.
+    /// Returns a new sample, or nil if the previous one is still current. The `stats` closure is called only if there
+    /// was traffic.
     package mutating func sample(
         _ proxy: ProxyStatistics, _ measures: () -> [(label: String, measures: RouteMeasures)], at now: Instant
     ) -> RouteTraffic? {
@@ -58,7 +60,8 @@ package struct RouteSampler: Sendable {
             return RouteTraffic()
         }
         let present = measures()
-        // Thousands of routes take some milliseconds to look at.
+        // Scanning thousands of routes takes several milliseconds, so wait one millisecond per route before sampling
+        // again.
         nextSample = now + .milliseconds(UInt64(present.count))
         let earlier = last
         last = (now, load, Dictionary(present.map { ($0.label, $0.measures) }) { first, _ in first })
@@ -72,9 +75,9 @@ package struct RouteSampler: Sendable {
 }
 
 extension RouteTraffic.Route {
-    /// Nil for a route that nobody asked for.
+    /// Returns nil if the route had no requests since `previous`.
     fileprivate init?(_ label: String, _ measures: RouteMeasures, since earlier: RouteMeasures) {
-        // A route that was removed and came back begins at zero.
+        // The counters of a route restart at zero if it was removed and added again.
         let before = earlier.requestCount <= measures.requestCount ? earlier : RouteMeasures()
         let requests = measures.timedCount &- before.timedCount
         if requests == 0 { return nil }

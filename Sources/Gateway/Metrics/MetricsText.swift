@@ -1,8 +1,8 @@
 import Posix
 
-/// Builds a page in Prometheus' text exposition format, version 0.0.4.
+/// Builds a metrics page in the Prometheus text exposition format, version 0.0.4.
 ///
-/// All samples of a family have to be written one after the other, which `family` takes care of.
+/// The format requires all samples of a metric family to be contiguous, which `family` ensures.
 package struct MetricsText {
     package enum Kind: String, Sendable {
         case counter
@@ -22,12 +22,12 @@ package struct MetricsText {
 
     package private(set) var text = ""
 
-    /// Of an ordinary page, so that it is not moved while it grows.
+    /// The size of a typical page in bytes. It is reserved up front to avoid reallocations.
     private static let ordinaryBytes = 96 << 10
 
     package init() { text.reserveCapacity(Self.ordinaryBytes) }
 
-    /// `help` is one sentence. A family without samples is left out.
+    /// Writes a metric family, or nothing if `samples` is empty. `help` should be one sentence.
     package mutating func family(_ name: String, _ kind: Kind, _ help: String, _ samples: [Sample]) {
         if samples.isEmpty { return }
         begin(name, kind, help)
@@ -65,14 +65,15 @@ package struct MetricsText {
         return "\(label.name)=\"\(isPlain ? value : value.replacing("\"", with: "\\\""))\""
     }
 
-    /// For text after HELP, and for a label's value once its quotes are escaped too.
+    /// Escapes backslashes and newlines, as required for HELP text and label values. Label values also need their
+    /// quotes escaped.
     private static func escaped(_ text: String) -> String {
-        // Hardly any text has something to replace, and looking for it is far cheaper.
+        // Hardly any text needs escaping, and scanning is much cheaper than replacing.
         if text.utf8.allSatisfy({ $0 != UInt8(ascii: "\\") && $0 != UInt8(ascii: "\n") }) { return text }
         return text.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
     }
 
-    /// Whole numbers without the fraction that Swift prints.
+    /// Formats a sample value. Integers are written without the `.0` that Swift would print.
     private static func number(_ value: Double) -> String {
         if let whole = Int64(exactly: value) { return String(whole) }
         return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"
@@ -80,7 +81,7 @@ package struct MetricsText {
 }
 
 extension MetricsText {
-    /// A family of histograms in seconds, one for each of `entries`, told apart by their labels.
+    /// Writes a family of latency histograms in seconds, with one labeled histogram per entry.
     package mutating func histograms(
         _ name: String, _ help: String, _ entries: [(labels: [(name: String, value: String)], times: LatencyHistogram)]
     ) {
@@ -96,7 +97,8 @@ extension MetricsText {
             }, bounds: Self.bounds.map(\.label))
     }
 
-    /// The same of counts for each bound, in seconds, and one more for what is longer.
+    /// Writes a family of histograms with explicit `bounds` in seconds. Each entry has one count per bound and a final
+    /// count for `+Inf`.
     package mutating func histograms(
         _ name: String, _ help: String,
         _ entries: [(labels: [(name: String, value: String)], counts: [UInt64], sum: Nanoseconds)], bounds: [String]
@@ -118,7 +120,8 @@ extension MetricsText {
         }
     }
 
-    /// Two for each power of two from 0.1 ms to 17 s, of the eight that are counted: a page has to stay short.
+    /// The exported bucket bounds, from 0.1 ms to 17 s. To keep the page short, only two of the eight recorded buckets
+    /// per power of two are exported.
     private static let bounds: [(bucket: Int, label: String)] = (0..<LatencyBuckets.count).compactMap { bucket in
         guard bucket % 4 == 0, let bound = LatencyBuckets.bound(bucket) else { return nil }
         guard bound >= .microseconds(50), bound < .seconds(20) else { return nil }

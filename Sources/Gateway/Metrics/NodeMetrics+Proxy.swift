@@ -1,7 +1,7 @@
 import TLS
 import VirtualIP
 
-/// What the workers of a node have done, upstream by upstream left out.
+/// Writes the node-wide proxy metrics, which are not broken down by upstream.
 extension NodeMetrics {
     func write(requests page: inout MetricsText) {
         page.counter("gwnode_requests_total", "Requests whose head was read, refused ones included.", proxy.requests)
@@ -54,7 +54,7 @@ extension NodeMetrics {
         page.gauge("gwnode_cache_bytes", "Memory of the cache.", proxy.cachedBytes)
     }
 
-    /// TLS and PROXY headers, and what is wrong with certificates.
+    /// Writes the metrics for TLS handshakes, PROXY headers and certificates.
     func write(beginnings page: inout MetricsText) {
         page.family(
             "gwnode_tls_handshakes_total", .counter, "Handshakes with clients, in full or by a session from before.",

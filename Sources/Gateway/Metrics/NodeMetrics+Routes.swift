@@ -1,10 +1,10 @@
 import Posix
 
 extension NodeMetrics {
-    /// So many have lines of their own, as a page has to stay short.
+    /// The maximum number of routes that get their own time series, which keeps the metrics page short.
     package static let maximumRoutes = 1000
 
-    /// Routes that nobody has asked for are left out.
+    /// Writes the per-route metrics. Routes that have had no requests are omitted.
     func write(routes page: inout MetricsText) {
         let routes = routes.filter { $0.measures.requestCount > 0 }.prefix(NodeMetrics.maximumRoutes)
         page.family(

@@ -3,9 +3,8 @@ import Raft
 import Synchronization
 import TLS
 
-/// What one node can be measured by at one moment, and the page of `GET /metrics` made of it.
+/// The values of all metrics of one node at one moment. The `GET /metrics` page is rendered from them.
 package struct NodeMetrics: Sendable {
-    /// A backend as this node counts it.
     package struct BackendCount: Sendable {
         package var requests: Int
         package var failures: Int
@@ -32,19 +31,19 @@ package struct NodeMetrics: Sendable {
     package var status: StatusSources
     package var raft: Status?
     package var proxy: ProxyStatistics
-    /// In the order of the configuration.
+    /// The statistics of each upstream, in configuration order.
     package var upstreams: [(name: String, measures: UpstreamMeasures)]
-    /// In the order of the configuration, each with its label.
+    /// The label and statistics of each route, in configuration order.
     package var routes: [(label: String, measures: RouteMeasures)] = []
-    /// What each refused, or would have.
+    /// The number of requests that each rate limit rejected, or would have rejected if it were not a dry run.
     package var rateLimits: [(limit: RateLimit, refused: UInt64)] = []
     package var backends: [BackendKey: BackendCount]
-    /// From the writing of a batch of Raft's log until it is durable.
+    /// The time from writing a batch of Raft log entries until it is durable.
     package var syncs: LatencyHistogram
-    /// Of heartbeats, while this node led.
+    /// The heartbeat round-trip times to each peer, measured while this node was the leader.
     package var roundTrips: [NodeID: LatencyHistogram]
     package var process: ProcessUsage
-    /// Those that are in force.
+    /// The expiry times of the certificates in use.
     package var certificates: [CertificateEnd] = []
 
     package init(

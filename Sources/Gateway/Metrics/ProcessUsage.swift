@@ -2,7 +2,6 @@ import CLinux
 import Glibc
 import Posix
 
-/// What this process takes of the machine.
 package struct ProcessUsage: Sendable {
     package var processorTime: Nanoseconds
     package var residentBytes: Int
@@ -21,7 +20,7 @@ package struct ProcessUsage: Sendable {
         self.startedAt = startedAt
     }
 
-    /// As the kernel has it now; what can not be read is 0.
+    /// Reads the current usage from the kernel. Values that cannot be read are 0.
     package static func current(startedAt: WallTime) -> ProcessUsage {
         var usage = rusage()
         getrusage(__rusage_who_t(RUSAGE_SELF.rawValue), &usage)
@@ -37,7 +36,7 @@ package struct ProcessUsage: Sendable {
         .seconds(UInt64(time.tv_sec)) + .microseconds(UInt64(time.tv_usec))
     }
 
-    /// The second number of statm(5), in pages.
+    /// Returns the resident set size. The second number in `/proc/self/statm` gives it in pages.
     private static func residentBytes() -> Int {
         let descriptor = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return 0 }
@@ -48,7 +47,8 @@ package struct ProcessUsage: Sendable {
         return numbers.count > 1 ? (Int(numbers[1]) ?? 0) * sysconf(Int32(_SC_PAGESIZE)) : 0
     }
 
-    /// Linux has the number as the size of the directory since 6.2; to count tens of thousands of entries takes long.
+    /// Returns the number of open file descriptors. Since Linux 6.2 this is the size of `/proc/self/fd`, which avoids
+    /// the slow enumeration of tens of thousands of entries.
     private static func openDescriptors() -> Int {
         let directory = "/proc/self/fd"
         var status = stat()
@@ -57,7 +57,7 @@ package struct ProcessUsage: Sendable {
         defer { closedir(stream) }
         var count = 0
         while readdir(stream) != nil { count += 1 }
-        // Without `.`, `..` and the descriptor of this very stream.
+        // Do not count `.`, `..` and the descriptor of the directory stream itself.
         return max(0, count - 3)
     }
 }

@@ -1,10 +1,10 @@
 import Posix
 
-/// A name that stands for backends, with what is asked about it.
+/// A DNS name that resolves to backends, with the kind of lookup to perform.
 package enum DNSName: Hashable, Sendable, Comparable, CustomStringConvertible {
-    /// All addresses of a host.
+    /// A host name, which resolves to all of its IP addresses.
     case host(String)
-    /// The servers of a service, such as `_http._tcp.app.internal`, with their ports and weights.
+    /// A service name such as `_http._tcp.app.internal`, whose SRV records supply servers, ports and weights.
     case service(String)
 
     package var text: String {
@@ -18,13 +18,13 @@ package enum DNSName: Hashable, Sendable, Comparable, CustomStringConvertible {
     package static func < (left: Self, right: Self) -> Bool { left.text < right.text }
 }
 
-/// One of the places that a name stands for.
+/// One of the addresses that a DNS name resolves to.
 package struct DNSEndpoint: Sendable, Comparable {
-    /// Of a host's address the port is 0: the name server does not know it.
+    /// The resolved address. For a host name the port is 0, because address records have no port.
     package var address: SocketAddress
-    /// As of a configured backend.
+    /// The load-balancing weight, on the same scale as the weight of a configured backend.
     package var weight: Int
-    /// There are others that come first.
+    /// Whether other SRV records of the service have a lower priority value and are therefore preferred.
     package var isBackup: Bool
 
     package init(_ address: SocketAddress, weight: Int = 1, isBackup: Bool = false) {
@@ -34,7 +34,7 @@ package struct DNSEndpoint: Sendable, Comparable {
     }
 
     package enum Limit {
-        /// Of one name; those behind in the order of their addresses are left out.
+        /// The maximum number of endpoints for one name. Endpoints are sorted by address, and the excess is dropped.
         package static let endpoints = GatewayConfiguration.Limit.backendsPerUpstream
     }
 

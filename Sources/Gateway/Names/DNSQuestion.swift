@@ -1,17 +1,17 @@
-/// A question to a name server: a name and a record type (RFC 1035, 2782, 3596).
+/// A DNS question: a name and a record type (RFC 1035, RFC 2782, RFC 3596).
 package struct DNSQuestion: Equatable, Sendable {
-    /// The raw value is that of the record's type.
+    /// The record types A, AAAA and SRV. The raw value is the TYPE code on the wire.
     package enum Kind: UInt16, Hashable, Sendable, CaseIterable {
         case ipv4 = 1
         case ipv6 = 28
         case service = 33
     }
 
-    /// In lower case, without the dot at the end.
+    /// The queried name, in lowercase and without a trailing dot.
     package let name: String
     package let kind: Kind
 
-    /// Nil for a name that no query can carry, or that no host has.
+    /// Returns nil if the name does not fit in a query or has characters that no host name has.
     package init?(_ name: String, _ kind: Kind) {
         let labels = name.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard name.utf8.count <= Self.nameLimit, labels.allSatisfy({ 1...63 ~= $0.count }),
@@ -22,10 +22,10 @@ package struct DNSQuestion: Equatable, Sendable {
     }
 
     static let nameLimit = 253
-    /// IN, the internet.
+    /// The DNS class IN.
     static let networkClass: UInt16 = 1
 
-    /// The query as it is sent; the server is to ask others if need be.
+    /// Encodes the question as a query message with recursion desired.
     package func encoded(id: UInt16) -> [UInt8] {
         let recursionDesired: UInt16 = 1 << 8
         var bytes: [UInt8] = []

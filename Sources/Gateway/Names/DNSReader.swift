@@ -1,7 +1,6 @@
 import Posix
 
-/// Reads the parts of a message from a name server. Any bytes whatever give values or a fault, after work in proportion to
-/// their number.
+/// Parses the fields of a DNS message. Any input yields either values or an error, in time proportional to its length.
 struct DNSReader {
     struct Fault: Error {}
 
@@ -27,7 +26,7 @@ struct DNSReader {
 
     init(_ bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Whether a byte can be part of a host's name, between its dots and in lower case.
+    /// Returns true if the byte can occur in a lowercase host name, including the dots between labels.
     static func isHostByte(_ byte: UInt8) -> Bool {
         switch byte {
         case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"),
@@ -45,12 +44,13 @@ struct DNSReader {
 
     private mutating func read32() throws(Fault) -> UInt32 { UInt32(try read16()) << 16 | UInt32(try read16()) }
 
-    /// In lower case and without the dot at the end. What no host's name has becomes `?`, which is never asked for.
+    /// Reads a possibly compressed name and returns it in lowercase without a trailing dot. Bytes that are invalid in a
+    /// host name become `?`, which no query contains.
     mutating func readName() throws(Fault) -> String {
         var name: [UInt8] = []
         var place = offset
         var end: Int?
-        // Each pointer leads to before the part that it ends, so that names end.
+        // Each compression pointer must point before the run of labels that it ends, which rules out loops.
         var partStart = offset
         while true {
             guard place < bytes.count else { throw Fault() }
@@ -86,7 +86,7 @@ struct DNSReader {
         let content = networkClass == DNSQuestion.networkClass ? try readContent(type, end: end) : .other
         guard offset <= end else { throw Fault() }
         offset = end
-        // RFC 2181 section 8.
+        // A TTL with its top bit set is treated as zero (RFC 2181 section 8).
         return Record(owner: owner, type: type, seconds: lifetime > Int32.max ? 0 : lifetime, content: content)
     }
 

@@ -1,8 +1,8 @@
 import Posix
 
-/// One server of a service (RFC 2782).
+/// The data of an SRV record: one server of a service (RFC 2782).
 package struct DNSService: Equatable, Sendable {
-    /// The lowest comes first.
+    /// The priority of the SRV record. Lower values are preferred.
     package var priority: UInt16
     package var weight: UInt16
     package var port: UInt16
@@ -16,13 +16,12 @@ package struct DNSService: Equatable, Sendable {
     }
 }
 
-/// What a name server has of a name.
+/// The addresses or SRV records that a DNS response contains for the queried name.
 package struct DNSAnswer: Equatable, Sendable {
     package var addresses: [IPAddress] = []
     package var services: [DNSService] = []
-    /// Addresses of the services' targets that came along.
+    /// The addresses of SRV targets that the response included as additional records, by target name.
     package var targets: [String: [IPAddress]] = [:]
-    /// For which the shortest-lived record is good.
     package var seconds = UInt32.max
 
     package init() {}
@@ -30,21 +29,22 @@ package struct DNSAnswer: Equatable, Sendable {
 
 package enum DNSReply: Equatable, Sendable {
     case found(DNSAnswer)
-    /// There is no such name, or it has nothing of that kind.
+    /// The name does not exist (NXDOMAIN), or it has no usable records of the queried type (NODATA).
     case nothing(nameExists: Bool)
-    /// The rest did not fit, and has to be asked for by TCP.
+    /// The response was truncated, so the query must be repeated over TCP.
     case truncated
-    /// The server can not answer, or does not want to; with the code of RFC 1035 section 4.1.1.
+    /// The name server failed or refused to answer, with this RCODE (RFC 1035 section 4.1.1).
     case refused(code: UInt16)
     case malformed
 }
 
 extension DNSReply {
-    /// Reads a message. Nil for one that does not answer this question: whoever sent it is not listened to.
+    /// Parses a DNS response. Returns nil if the message does not match the ID and question, in which case the caller
+    /// must ignore it.
     package init?(_ bytes: [UInt8], to question: DNSQuestion, id: UInt16) {
         var reader = DNSReader(bytes)
         guard let head = try? Head(&reader), head.id == id, head.isAnswer else { return nil }
-        // Who did not understand the question may leave it out.
+        // A server that did not understand the query may omit the question section.
         if head.questions == 0, head.code != 0 {
             self = .refused(code: head.code)
             return
@@ -90,7 +90,7 @@ extension DNSReply {
             additions = try reader.read16()
         }
 
-        /// To an ordinary query.
+        /// Whether the QR bit is set and the opcode is that of a standard query.
         var isAnswer: Bool { flags >> 11 == 0b10000 }
         var isTruncated: Bool { flags & 1 << 9 != 0 }
         var code: UInt16 { flags & 0xF }
@@ -106,7 +106,7 @@ extension DNSReply {
         for record in records where record.type == question.kind.rawValue && owners.contains(record.owner) {
             switch record.content {
             case .address(let address) where address.isUsable: answer.addresses.append(address)
-            // RFC 2782: a lone dot says that there is no such service.
+            // An SRV target of "." means that the service is not available (RFC 2782).
             case .service(let service) where !service.target.isEmpty && service.port > 0:
                 answer.services.append(service)
             case .address, .service, .alias, .other: continue
@@ -114,7 +114,7 @@ extension DNSReply {
             answer.seconds = min(answer.seconds, record.seconds)
         }
         if answer.services.isEmpty { return answer }
-        // What comes along is a favour: the answer is good without it.
+        // Additional records are optional, so the answer remains valid even if they cannot be parsed.
         let wanted = Set(answer.services.map(\.target))
         for _ in 0..<Int(head.authorities) + Int(head.additions) {
             guard let record = try? reader.readRecord() else { break }
@@ -127,7 +127,7 @@ extension DNSReply {
         return answer
     }
 
-    /// The name that was asked for and those that it is an alias of.
+    /// Returns the queried name and all names in its CNAME chain, and lowers `seconds` to the chain's smallest TTL.
     private static func names(
         of question: DNSQuestion, in records: [DNSReader.Record], _ seconds: inout UInt32
     ) -> Set<String> {
@@ -146,6 +146,6 @@ extension DNSReply {
 }
 
 extension IPAddress {
-    /// Whether a backend can have it. Name servers that block names answer with 0.0.0.0.
+    /// Whether a backend can have this address. Name servers that block a name answer with 0.0.0.0.
     fileprivate var isUsable: Bool { !isUnspecified && !isMulticast }
 }

@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 import Posix
 
-/// One question on its way to a name server. Its number and its port are drawn anew for each, so that nobody can answer who
-/// has not seen it.
+/// One DNS query in flight, with its own socket. Each query has a random ID and source port, so that an off-path
+/// attacker cannot forge the response.
 struct NameExchange: ~Copyable {
     enum Progress {
         case waits
@@ -11,9 +11,9 @@ struct NameExchange: ~Copyable {
         case failed(String)
     }
 
-    /// Longer than any answer without extensions is.
+    /// The size of the receive buffer, which exceeds any DNS response without EDNS.
     private static let datagramBytes = 4096
-    /// Taken at a time, so that nobody holds the thread up.
+    /// The maximum number of datagrams to read at a time, so that a flood cannot stall the thread.
     private static let datagrams = 16
 
     private let socket: FileDescriptor
@@ -37,10 +37,10 @@ struct NameExchange: ~Copyable {
 
     var descriptor: Int32 { socket.raw }
 
-    /// What the socket has to be ready for before `advance` can do more.
+    /// The socket readiness that `advance` needs in order to make progress.
     var interest: Readiness { unsent.isEmpty ? .read : .write }
 
-    /// Goes as far as it can without waiting.
+    /// Sends the query or reads the response as far as possible without blocking.
     mutating func advance() -> Progress {
         if !unsent.isEmpty {
             let code = Socket.pendingError(socket.raw)

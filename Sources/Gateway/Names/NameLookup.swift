@@ -1,44 +1,45 @@
 import Posix
 
-/// One look-up of a name, from the first question to the last answer: pure, so whoever has it asks the questions.
+/// One lookup of a DNS name, which may take several queries. This is a pure state machine: the caller sends the
+/// queries.
 package struct NameLookup: Equatable, Sendable {
-    /// What came of a question.
+    /// The result of one DNS question, after any retries.
     package enum Result: Sendable {
         case found(DNSAnswer)
         case nothing(nameExists: Bool)
-        /// No name server gave an answer, for this reason.
+        /// No name server answered the question, for the given reason.
         case failed(String)
     }
 
     package enum Outcome: Sendable {
-        /// At least one endpoint; good for so many seconds.
+        /// The name resolved to at least one endpoint, with a TTL in seconds.
         case found([DNSEndpoint], seconds: UInt32, Extent)
-        /// Says why there is none.
+        /// The name resolved to no endpoint, for the given reason.
         case failed(String)
     }
 
     package enum Extent: Sendable {
-        /// Some questions had no answer.
+        /// Some queries of the lookup failed, so endpoints may be missing.
         case partial
         case whole
-        /// Of this machine's own file: nobody has more.
+        /// The addresses come from this machine's hosts file, so the list is known to be exhaustive.
         case certain
     }
 
-    /// Targets of a service that are looked at.
+    /// The maximum number of SRV targets to resolve.
     private static let targetLimit = 256
 
     private let name: DNSName
     private let hosts: HostsFile
-    /// Where the service may be: these are asked one after the other.
+    /// The remaining candidate names for the SRV query, which are tried in order.
     private var serviceNames: [String]
-    /// The question for the service's records has no answer yet.
+    /// Whether the SRV query is still unanswered.
     private var seeksService = false
     private var services: [DNSService] = []
     private var searches: [HostSearch] = []
     private var seconds = UInt32.max
     private var failure: String?
-    /// To be asked now. Whoever asks takes them out.
+    /// The questions that are ready to be sent. The caller removes them with `takeQuestions`.
     private(set) var questions: [DNSQuestion] = []
 
     init(_ name: DNSName, search: [String], hosts: HostsFile) {
@@ -55,7 +56,8 @@ package struct NameLookup: Equatable, Sendable {
         }
     }
 
-    /// A name with a dot is whole. One without is tried as it stands first: that is how containers know each other.
+    /// Returns the names to try in order. A name with more than `dots` dots is fully qualified. Any other name is tried
+    /// as written before the search domains, because containers address each other by bare names.
     private static func candidates(_ name: String, dots: Int, _ search: [String]) -> [String] {
         let isWhole = name.utf8.count { $0 == UInt8(ascii: ".") } > dots
         return [name] + (isWhole ? [] : search.map { "\(name).\($0)" })
@@ -66,7 +68,7 @@ package struct NameLookup: Equatable, Sendable {
         return questions
     }
 
-    /// Takes in what came of a question that was taken.
+    /// Handles the result of a question that `takeQuestions` returned.
     mutating func take(_ result: Result, of question: DNSQuestion) {
         if question.kind == .service { return takeServices(result) }
         for index in searches.indices where searches[index].question == question {
@@ -103,7 +105,7 @@ package struct NameLookup: Equatable, Sendable {
         }
     }
 
-    /// Nil while questions are open.
+    /// The outcome of the lookup, or nil while questions are unanswered.
     var outcome: Outcome? {
         guard !seeksService, searches.allSatisfy({ $0.question == nil }) else { return nil }
         switch name {
@@ -141,15 +143,16 @@ package struct NameLookup: Equatable, Sendable {
     }
 }
 
-/// The addresses of one host: those of IPv4, or else those of IPv6. One machine that has both would otherwise be two backends.
+/// Looks up the IPv4 addresses of one host, or its IPv6 addresses if it has none. Using both families would make a
+/// dual-stack machine count as two backends.
 private struct HostSearch: Equatable, Sendable {
     let name: String
-    /// Open until there is an answer.
+    /// The question that awaits an answer, or nil once the host lookup has finished.
     private(set) var question: DNSQuestion?
     private(set) var addresses: [IPAddress] = []
     private(set) var seconds = UInt32.max
     private(set) var failure: String?
-    /// Nobody had to be asked.
+    /// Whether the addresses came from the hosts file or from additional records, so that no query was needed.
     private(set) var isKnown = false
     private var exists = false
     private var candidates: [String]
@@ -186,6 +189,6 @@ private struct HostSearch: Equatable, Sendable {
         }
     }
 
-    /// Why there is no address.
+    /// The reason why the host lookup found no address.
     var trouble: String { failure ?? (exists ? "the name has no address" : "no such name") }
 }

@@ -2,9 +2,9 @@ import Glibc
 import Posix
 import TLS
 
-/// Where a machine's own knowledge of names is.
+/// The sources of this node's DNS configuration: explicit name servers, resolv.conf and the hosts file.
 package struct NameSources: Sendable {
-    /// Asked in place of those of the system; empty: those.
+    /// The name servers that override those in resolv.conf. If the list is empty, resolv.conf applies.
     package var servers: [SocketAddress]
     package var resolverFile: String
     package var hostsFile: String
@@ -26,10 +26,11 @@ package struct NameSources: Sendable {
     fileprivate var fingerprints: [FileFingerprint] { [resolverFile, hostsFile].map(FileFingerprint.init) }
 }
 
-/// Asks name servers what a `NameResolver` wants to know. Confined to one thread, which never waits for a single one of them.
+/// The event loop that performs the queries of a `DNSResolver`. It is confined to one thread and never blocks on an
+/// individual name server.
 final class NameLoop {
     private static let timerToken = UInt64.max
-    /// No query has this number.
+    /// The poller token of the wake-up descriptor. Query IDs start at 1, so they cannot collide with it.
     private static let wakeToken: UInt64 = 0
     private static let filesPause = Nanoseconds.seconds(1)
 
@@ -41,7 +42,7 @@ final class NameLoop {
     private(set) var resolver: NameResolver
     private var exchanges: [UInt64: Running] = [:]
 
-    /// Gives an exchange, which can not be copied, a place in a dictionary.
+    /// Boxes a noncopyable `DNSExchange` so that it can be stored in a dictionary.
     private final class Running {
         var exchange: NameExchange
         init(_ exchange: consuming NameExchange) { self.exchange = exchange }
@@ -58,7 +59,7 @@ final class NameLoop {
         try poller.add(timer.raw, .read, token: Self.timerToken)
     }
 
-    /// `wait` returns when this can be read, too.
+    /// Makes `wait` also return when this descriptor becomes readable.
     func watch(_ descriptor: Int32) throws(SystemError) {
         try poller.add(descriptor, .read, token: Self.wakeToken)
     }
@@ -67,14 +68,14 @@ final class NameLoop {
 
     func hurry(_ names: Set<DNSName>) { resolver.hurry(names) }
 
-    /// Asks what is due.
+    /// Reloads resolv.conf and the hosts file if they have changed, and sends the queries that are due.
     func ask() {
         let now = Instant.now()
         if now >= looksAtFiles { refreshFiles(at: now) }
         perform(resolver.turn(at: now))
     }
 
-    /// Waits until something has come of that, or until it is time to ask again.
+    /// Blocks until a query's socket is ready or the resolver's next deadline arrives, and handles the events.
     func wait() throws(SystemError) {
         timer.arm(at: resolver.nextDeadline)
         for index in 0..<(try poller.wait(timeoutMilliseconds: -1)) {

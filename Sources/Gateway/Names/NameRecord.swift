@@ -1,14 +1,15 @@
 import Posix
 
-/// What is known of a name. A good answer stays until there is another one, however long that takes.
+/// The last known endpoints of a DNS name. A successful answer never expires; only a later successful answer replaces
+/// it.
 package struct NameRecord: Sendable {
-    /// Sorted by address.
+    /// The endpoints of the name, sorted by address.
     package private(set) var endpoints: [DNSEndpoint]
-    /// When the last good answer came; nil before the first.
+    /// The time of the last successful lookup, or nil if there has been none.
     package private(set) var answeredAt: Instant?
-    /// Why the last look-up gave nothing; nil when it went well.
+    /// The reason why the last lookup failed, or nil if it succeeded.
     package private(set) var problem: String?
-    /// Endpoints that the last answers did not have.
+    /// The endpoints that are still in use although the latest answers omitted them.
     private var missing: [SocketAddress: Absence] = [:]
 
     private struct Absence: Equatable, Sendable {
@@ -16,10 +17,11 @@ package struct NameRecord: Sendable {
         var since: Instant
     }
 
-    /// Some servers tell only a part each time, in turn.
+    /// An endpoint is removed once it has been missing from this many answers or for this long. Some name servers
+    /// return only a rotating subset of the addresses.
     private static let patience = (answers: 3, time: Nanoseconds.seconds(30))
 
-    /// `endpoints` are those that the name stood for until now.
+    /// Creates an entry that starts with the name's previously known endpoints.
     init(_ endpoints: [DNSEndpoint]) { self.endpoints = endpoints.sorted() }
 
     mutating func take(_ outcome: NameLookup.Outcome, at now: Instant) {

@@ -1,11 +1,11 @@
 import Posix
 
-/// How a name does, as the node tells that asks for it.
+/// The resolution status of one DNS name, as reported by the node that resolves it.
 package struct NameReport: Equatable, Sendable {
     package var name: String
-    /// Nil before the first good answer.
+    /// The time of the last successful lookup, or nil if there has been none.
     package var answeredAt: WallTime?
-    /// Why the last look-up gave nothing; nil when it went well.
+    /// The reason why the last lookup failed, or nil if it succeeded.
     package var problem: String?
     package var hasAddresses: Bool
 
@@ -19,15 +19,15 @@ package struct NameReport: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// Told to the others; those without a problem are left out first.
+        /// The maximum number of names reported to other nodes. Names without a problem are dropped first.
         static let names = 128
         static let problemBytes = 160
     }
 
-    /// With which the subjects of their problems begin.
+    /// The prefix of the `Problem` subject for every DNS name that fails to resolve.
     package static let subjects = "name "
 
-    /// For the operator; nil where nothing is wrong.
+    /// The problem to show to the operator, or nil if the name resolves.
     package var trouble: Problem? {
         problem.map { problem in
             Problem(
@@ -38,7 +38,7 @@ package struct NameReport: Equatable, Sendable {
         }
     }
 
-    /// By which an operator sees what the system finds.
+    /// Returns a shell command with which an operator can see how the system resolves the name.
     static func command(asking name: String) -> String {
         name.hasPrefix("_") ? "dig SRV \(name)" : "getent ahosts \(name)"
     }
@@ -60,7 +60,7 @@ extension NameReport: BinaryCodable {
         writer.write(UInt8(hasAddresses ? 1 : 0))
     }
 
-    /// Those that are told to others.
+    /// Returns the reports to send to other nodes, with failing names first and truncated to the limit.
     static func told(of all: [NameReport]) -> ArraySlice<NameReport> {
         (all.filter { $0.problem != nil } + all.filter { $0.problem == nil }).prefix(Limit.names)
     }

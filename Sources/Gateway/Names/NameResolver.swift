@@ -1,30 +1,32 @@
 import Posix
 
-/// Decides when which name server is asked what, and what the answers mean. Pure: time and replies come in, questions to
-/// ask and to give up come out.
+/// Schedules DNS queries across the name servers and interprets the responses. This is a pure state machine: it takes
+/// the time and responses, and returns the queries to send or abandon.
 package struct NameResolver: Sendable {
     package struct Query: Sendable {
         package var id: UInt64
         package var question: DNSQuestion
         package var server: SocketAddress
-        /// An answer by UDP did not fit.
+        /// Whether to send the query over TCP, because the UDP response was truncated.
         package var usesTCP: Bool
     }
 
     package enum Action: Sendable {
         case ask(Query)
-        /// Its answer is no longer wanted.
+        /// Cancel the query with this ID and discard its response.
         case abandon(UInt64)
     }
 
-    /// Questions under way at a time; further ones wait.
+    /// The maximum number of DNS queries in flight. Further queries are queued.
     package static let maximumQueries = 64
-    /// For which an answer is good at least and at most, whatever its records say. Name servers of containers say ten minutes
-    /// of addresses that are gone in one.
+    /// The bounds, in seconds, to which record TTLs are clamped. Container name servers give a TTL of ten minutes to
+    /// addresses that disappear within one.
     private static let lifetimes = (shortest: UInt32(1), longest: UInt32(10))
-    /// After a look-up that gave nothing: of a name that had an answer before, and of one whose backends may just be starting.
+    /// The delay before retrying a failed lookup: `later` if the name has known endpoints, and `first` if it has none,
+    /// because its backends may just be starting.
     private static let pausesAfterFailure = (later: Nanoseconds.seconds(2), first: Nanoseconds.seconds(1))
-    /// Each server is asked again after all others. By then it may have found out.
+    /// The query timeout for each round through the name servers. A server is retried after all the others, by which
+    /// time it may have the answer.
     private static let waits: [Nanoseconds] = [.seconds(1), .seconds(3)]
 
     private struct Entry: Sendable {
@@ -37,7 +39,7 @@ package struct NameResolver: Sendable {
     private struct Attempt: Sendable {
         var name: DNSName
         var question: DNSQuestion
-        /// Those before it that had no answer.
+        /// The number of earlier attempts at this question that failed.
         var failures = 0
         var usesTCP = false
         var deadline = Instant.distantFuture
@@ -51,7 +53,7 @@ package struct NameResolver: Sendable {
     private var waiting: [Attempt] = []
     private var running: [UInt64: Attempt] = [:]
     private var lastID: UInt64 = 0
-    /// Rises when an endpoint or a problem has changed.
+    /// A counter that increases whenever the endpoints or the problem of any name change.
     package private(set) var revision: UInt64 = 0
 
     package init(servers: NameServers, hosts: HostsFile = HostsFile()) {
@@ -61,14 +63,15 @@ package struct NameResolver: Sendable {
 
     package var records: [DNSName: NameRecord] { entries.mapValues(\.record) }
 
-    /// When `turn` wants to be called next.
+    /// The time at which `turn` should be called next.
     package var nextDeadline: Instant {
         if !waiting.isEmpty, running.count < Self.maximumQueries { return .zero }
         let starts = entries.values.lazy.filter { $0.lookup == nil }.map(\.next)
         return running.values.lazy.map(\.deadline).reduce(starts.min() ?? .distantFuture, min)
     }
 
-    /// Takes the place of all names, each with what it stood for until now. Of those that are known already more is known.
+    /// Replaces the set of names to resolve. A new name starts with the given endpoints, and a name that is already
+    /// tracked keeps its current state.
     package mutating func replaceNames(_ names: [DNSName: [DNSEndpoint]]) -> [Action] {
         entries = Dictionary(
             uniqueKeysWithValues: names.map { name, endpoints in
@@ -81,7 +84,7 @@ package struct NameResolver: Sendable {
         return orphans.map { .abandon($0) }
     }
 
-    /// Names some of whose backends fail: their answers are good for the shortest time only.
+    /// Sets the names that have failing backends. These names are resolved again at the minimum TTL.
     package mutating func hurry(_ names: Set<DNSName>) {
         urgent = names
         for name in names {
@@ -90,13 +93,14 @@ package struct NameResolver: Sendable {
         }
     }
 
-    /// The files have changed. What is under way goes on as it began.
+    /// Switches to a changed resolv.conf and hosts file, and makes every name due. Lookups in progress keep the search
+    /// domains and hosts that they started with.
     package mutating func replaceFiles(_ servers: NameServers, _ hosts: HostsFile) {
         (self.servers, self.hosts) = (servers, hosts)
         for name in entries.keys { entries[name]?.next = .zero }
     }
 
-    /// Gives up what is overdue and begins what is due.
+    /// Abandons the queries that have timed out and starts the lookups that are due.
     package mutating func turn(at now: Instant) -> [Action] {
         var actions: [Action] = []
         for (id, attempt) in running.filter({ $0.value.deadline <= now }).sorted(by: { $0.key < $1.key }) {
@@ -125,7 +129,7 @@ package struct NameResolver: Sendable {
         return actions
     }
 
-    /// Takes in what came of a query; nothing of one that was given up.
+    /// Handles the response to a query. A response to an abandoned query is ignored.
     package mutating func finish(_ id: UInt64, _ reply: DNSReply, at now: Instant) {
         guard var attempt = running.removeValue(forKey: id) else { return }
         switch reply {
@@ -139,7 +143,7 @@ package struct NameResolver: Sendable {
         }
     }
 
-    /// The query could not be sent, or its connection broke.
+    /// Records that the query could not be sent or that its connection failed.
     package mutating func fail(_ id: UInt64, _ reason: String, at now: Instant) {
         if let attempt = running.removeValue(forKey: id) { fail(attempt, reason, at: now) }
     }
@@ -161,7 +165,7 @@ package struct NameResolver: Sendable {
         conclude(attempt.name, at: now)
     }
 
-    /// Ends a look-up that has no more questions.
+    /// Stores the outcome of a lookup that has no open questions, and schedules the name's next lookup.
     private mutating func conclude(_ name: DNSName, at now: Instant) {
         guard var entry = entries[name], let outcome = entry.lookup?.outcome else { return }
         let before = entry.record
@@ -179,7 +183,7 @@ package struct NameResolver: Sendable {
         if before.endpoints != entry.record.endpoints || before.problem != entry.record.problem { revision += 1 }
     }
 
-    /// Of the codes that are met in practice.
+    /// Describes an RCODE. Only the codes that occur in practice have their own text.
     private static func word(for code: UInt16) -> String {
         switch code {
         case 1: "it does not understand the question"

@@ -1,10 +1,10 @@
 import Posix
 import Synchronization
 
-/// Knows what names stand for, by a thread of its own that sleeps while there is nothing to ask.
+/// Keeps the DNS names of backends resolved on a dedicated thread, which sleeps while no query is due.
 package final class NameService: Sendable {
     package struct Table: Sendable {
-        /// Rises when an endpoint or a problem has changed.
+        /// A counter that increases whenever the endpoints or the problem of any name change.
         package var revision: UInt64 = 0
         package var records: [DNSName: NameRecord] = [:]
     }
@@ -20,26 +20,27 @@ package final class NameService: Sendable {
     private let table = Mutex(Table())
     private let thread = Mutex<Thread?>(nil)
 
-    /// Starts the thread. `changed` is called on it when the table has another revision.
+    /// Starts the resolver thread. `onChange` is called on that thread whenever the snapshot has a new revision.
     package init(_ sources: NameSources, changed: @escaping @Sendable () -> Void) throws(SystemError) {
         wake = try WakeEvent()
-        // Made here so that its errors reach the caller; only the new thread ever uses it.
+        // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
         nonisolated(unsafe) let loop = try NameLoop(sources)
         try loop.watch(wake.raw)
         let started = try Thread(name: "names") { [self] in run(loop, changed) }
         thread.withLock { $0 = started }
     }
 
-    /// What is known of the names that are wanted now.
+    /// The latest published results for the names being resolved.
     package var current: Table { table.withLock { $0 } }
 
-    /// From now on these names are asked for, each with what it stood for until now; those that stay go on as they are.
+    /// Replaces the set of names to resolve. A new name starts with the given endpoints, and a name that is already
+    /// tracked keeps its state.
     package func setNames(_ names: [DNSName: [DNSEndpoint]]) { give { $0.names = names } }
 
-    /// Names some of whose backends fail are asked for more often.
+    /// Sets the names that have failing backends, which are then resolved more often.
     package func hurry(_ names: Set<DNSName>) { give { $0.urgent = names } }
 
-    /// Ends the thread and waits for it.
+    /// Stops the resolver thread and waits for it to exit.
     package func stop() {
         give { $0.isStopped = true }
         thread.withLock { thread in
@@ -53,7 +54,8 @@ package final class NameService: Sendable {
         wake.signal()
     }
 
-    /// Of many names, answers come all the time.
+    /// The minimum interval between snapshots when no endpoint or problem has changed. With many names, answers arrive
+    /// constantly.
     private static let publishPause = Nanoseconds.seconds(1)
 
     private func run(_ loop: NameLoop, _ changed: @Sendable () -> Void) {

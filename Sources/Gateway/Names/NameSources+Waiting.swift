@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension NameSources {
-    /// For threads that may wait. The system may know names that no name server has.
+    /// A blocking lookup function. It falls back to the system resolver, which may know names that no name server has.
     package var lookUp: Resolver.LookUp {
         { host in
             let found = addresses(of: host)
@@ -10,7 +10,8 @@ extension NameSources {
         }
     }
 
-    /// The addresses of a host; none when nobody knows it. Waits for them, for seconds where no name server answers.
+    /// Resolves a host and returns its addresses, or an empty array on failure. This call blocks, for several seconds
+    /// if no name server responds.
     package func addresses(of host: String) -> [IPAddress] {
         do throws(SystemError) {
             let name = DNSName.host(host.lowercased())

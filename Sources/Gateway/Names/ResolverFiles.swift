@@ -1,13 +1,13 @@
 import Posix
 
-/// Whom to ask, and where names without a dot may be: what resolv.conf(5) says.
+/// The name servers and search domains from resolv.conf(5).
 package struct NameServers: Sendable {
     package var servers: [SocketAddress]
-    /// Without dots at their ends.
+    /// The search domains, without trailing dots.
     package var search: [String] = []
 
     package enum Limit {
-        /// As the C library has it.
+        /// The maximum number of name servers, which is the same as in the C library.
         static let servers = 3
         static let search = 6
         package static let bytes = 64 << 10
@@ -26,7 +26,7 @@ package struct NameServers: Sendable {
                     let address = line.words.dropFirst().first.flatMap({ IPAddress($0) })
                 else { continue }
                 servers.append(SocketAddress(ip: address, port: Self.port))
-            // The last one counts.
+            // The last `search` or `domain` line wins.
             case "search", "domain":
                 search = line.words.dropFirst().prefix(Limit.search).map { word in
                     let name = word.lowercased()
@@ -40,7 +40,7 @@ package struct NameServers: Sendable {
     }
 }
 
-/// Names that this machine knows without a name server: what hosts(5) says.
+/// The static mapping from host names to addresses in hosts(5).
 package struct HostsFile: Equatable, Sendable {
     private var addresses: [String: [IPAddress]] = [:]
 
@@ -57,13 +57,14 @@ package struct HostsFile: Equatable, Sendable {
         }
     }
 
-    /// RFC 6761 section 6.3: nobody else is asked for `localhost`.
+    /// Returns the addresses of a name. `localhost` always has one, so that it is never sent to a name server (RFC 6761
+    /// section 6.3).
     package subscript(name: String) -> [IPAddress] {
         addresses[name] ?? (name == "localhost" ? [IPAddress(v4: 0x7f00_0001)] : [])
     }
 }
 
-/// A line that has words.
+/// A non-empty line of resolv.conf or the hosts file, split at whitespace and without its comment.
 private struct ConfigurationLine {
     let words: [String]
 

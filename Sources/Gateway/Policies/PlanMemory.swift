@@ -1,7 +1,7 @@
-/// The memory of what a routing table's routes do. It is freed with the table, so that nothing in it has to be.
+/// A bump allocator for compiled route data. Everything in it is freed at once with its owner, usually a routing table.
 ///
-/// What is copied one after the other lies side by side, and a text that many routes have lies there once: with thousands of
-/// routes, most of the time that a look-up takes is waiting for memory.
+/// Consecutive copies are adjacent and equal strings are stored once, because with thousands of routes, CPU cache
+/// misses dominate the time of a lookup.
 final class PlanMemory {
     private static let alignment = 16
 
@@ -10,12 +10,13 @@ final class PlanMemory {
     private var texts: [String: UnsafeRawBufferPointer] = [:]
     private let blockSize: Int
 
-    /// - Parameter blockSize: less than what is kept takes in all is wasteful, much more too.
+    /// - Parameter blockSize: The size of each underlying allocation. It wastes least when it is close to the total
+    ///   size of the contents.
     init(blockSize: Int = 4096) { self.blockSize = blockSize }
 
     deinit { for block in blocks { block.deallocate() } }
 
-    /// - Parameter elements: of a type without references.
+    /// - Parameter elements: Values of a trivial type, because the arena never releases references.
     func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
         precondition(_isPOD(Element.self), "nobody lets go of references here")
         if elements.isEmpty { return UnsafeBufferPointer(start: nil, count: 0) }

@@ -14,7 +14,8 @@ package struct LevelCheckpoint: Equatable, Sendable {
         self.index = index
     }
 
-    /// Whether a node in that state has skipped the entry that raised the level.
+    /// Returns whether a node with the given feature level and applied index must have skipped the log entry that
+    /// raised the level.
     package func isMissed(byLevel own: FeatureLevel, applied: LogIndex) -> Bool {
         applied >= index && own.rawValue < level
     }

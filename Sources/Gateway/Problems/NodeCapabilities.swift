@@ -1,7 +1,7 @@
-/// The limits that a node's program, node file and data set, as the node reports them.
+/// The capabilities that a node reports, which depend on its version, its node file and its stored state.
 package struct NodeCapabilities: Equatable, Sendable {
     package var newestLevel: Int
-    /// Released programs do not report it.
+    /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var hasSkippedChanges: Bool
 

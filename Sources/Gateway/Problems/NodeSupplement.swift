@@ -2,35 +2,38 @@ import Posix
 import TLS
 import VirtualIP
 
-/// What a node tells the others beside its report, whose format released programs compare for equality.
+/// Additional status that a node sends alongside its `NodeReport`. The report itself cannot grow, because older
+/// versions require its exact format version.
 ///
-/// Each fact has a tag and a length, so that a program passes over those that it does not know. A released program that knows
-/// no supplement at all ignores the whole note. New facts get a new tag; what a tag means never changes.
+/// Each attribute has a tag and a length, so a node skips those that it does not know. A version that predates
+/// extensions ignores the whole message. New attributes get a new tag, and the meaning of a tag never changes.
 package struct NodeSupplement: Equatable, Sendable {
-    /// The process that says so: its facts are void once another one runs.
+    /// The ID of the sending process. The extension becomes invalid once the node runs another process.
     package var pid: Int32
-    /// The newest that the node's program knows, which may be newer than what this one knows.
+    /// The highest feature level that the sender supports. It is a raw value because it may be higher than any level
+    /// that this version knows.
     package var newestLevel: UInt8
     package var problems = ProblemList()
-    /// Ports for clients that the node could not open.
+    /// The number of client ports on which the node failed to listen.
     package var closedPorts: UInt16 = 0
-    /// Virtual addresses that it could not hold when it was to.
+    /// The number of virtual addresses that the node was supposed to hold but could not.
     package var refusedAddresses: UInt16 = 0
-    /// False with the provider `none`. Released programs do not report it.
+    /// False if the node's virtual address provider is `none`. Nil for older versions, which do not report this.
     package var canHoldAddresses: Bool?
     package var levelCheckpoint: LevelCheckpoint?
-    /// The node has missed another node's `levelCheckpoint`.
+    /// Whether the node has skipped log entries, as revealed by another node's `levelCheckpoint`.
     package var hasSkippedChanges = false
-    /// Of backends, as far as the node asks for them.
+    /// The resolution status of the backend DNS names that the node resolves.
     package var names: [NameReport] = []
     package var routes = RouteTraffic()
-    /// Who comes near the rate limits.
+    /// The rate limit keys that are close to their limit or have exceeded it.
     package var busyKeys: [BusyKey] = []
-    /// Which key for secrets it has; 0 for none.
+    /// The ID of the key with which the node decrypts secrets, or 0 if it has none.
     package var encryptionKey: UInt64 = 0
-    /// What its workers show an authority, as `ACMEChallenge.mark`; 0 for nothing.
+    /// The `ACMEChallenge.mark` of the challenge that the node's workers serve to the CA, or 0 if there is none.
     package var challenge: UInt64 = 0
-    /// Whoever knows it may ask the node for what its cache has; nil where it takes no such questions.
+    /// The secret with which peers authenticate to fetch from the node's cache, or nil if the node does not serve peer
+    /// fetches.
     package var cacheSecret: SharedSecret?
 
     package init(pid: Int32, newestLevel: UInt8 = FeatureLevel.newest.rawValue) {
@@ -38,7 +41,6 @@ package struct NodeSupplement: Equatable, Sendable {
         self.newestLevel = newestLevel
     }
 
-    /// Of one fact.
     private static let factBytes = 64 << 10
 
     private enum Tag: UInt16 {
@@ -91,7 +93,7 @@ package struct NodeSupplement: Equatable, Sendable {
         self.init(pid: 0, newestLevel: FeatureLevel.released.rawValue)
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)
-            // A fact may grow at its end, so what follows of it is no fault.
+            // Newer versions may append to an attribute, so trailing bytes are not an error.
             var fact = BinaryReader(try reader.readBytes("fact \(tag)", limit: Self.factBytes))
             switch Tag(rawValue: tag) {
             case .pid: pid = try fact.read()

@@ -1,7 +1,7 @@
 import Posix
 import Synchronization
 
-/// What this node tells the others beside its report, for whichever thread of it knows something.
+/// The report extension that this node sends to its peers. Any thread can update it.
 package final class OwnSupplement: Sendable {
     private let facts: Mutex<NodeSupplement>
 
@@ -11,7 +11,7 @@ package final class OwnSupplement: Sendable {
 
     package func change(_ body: (inout NodeSupplement) -> Void) { facts.withLock { body(&$0) } }
 
-    /// Notes what is wrong since now, or since it was noted first.
+    /// Records a problem that starts now. If the subject already has a problem, its original start time is kept.
     package func note(
         _ subject: String, _ severity: Problem.Severity, what: String, effect: String, command: String? = nil
     ) {

@@ -1,11 +1,11 @@
 import Posix
 
-/// Something that is not as it should be, told as whoever is paged at night needs to read it.
+/// A problem with the cluster or a node, described so that an on-call operator can act on it.
 package struct Problem: Equatable, Sendable {
     package enum Severity: UInt8, Hashable, Sendable, Comparable, CaseIterable {
-        /// Clients notice nothing yet.
+        /// Clients are not affected yet.
         case warning = 1
-        /// Some requests fail or take longer, or the next failure will be noticed.
+        /// Some requests fail or are slower, or the next failure will affect clients.
         case degraded = 2
         /// Clients are not served.
         case outage = 3
@@ -13,14 +13,15 @@ package struct Problem: Equatable, Sendable {
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
     }
 
-    /// What it is about, as `listener web`: the same for as long as the same thing is wrong, however its text changes.
+    /// Identifies the problem, such as `listener web`. The subject stays the same while the problem lasts, even if its
+    /// text changes.
     package var subject: String
     package var severity: Severity
-    /// What is wrong, and where.
+    /// A description of what is wrong and where.
     package var what: String
-    /// What it means for clients.
+    /// The problem's impact on clients.
     package var effect: String
-    /// What helps, as one types it; nil where no command does.
+    /// A shell command that helps to diagnose or fix the problem, or nil if there is none.
     package var command: String?
     package var since: WallTime
 

@@ -1,17 +1,17 @@
 import Posix
 
-/// What is wrong with one node, each subject once, the worst first and then the oldest.
+/// A list of problems with at most one per subject, sorted by descending severity and then by start time.
 package struct ProblemList: Equatable, Sendable {
     package private(set) var all: [Problem] = []
 
     package init() {}
 
     package enum Limit {
-        /// The least bad of more are left out.
+        /// The maximum number of problems in a list. The least severe are dropped first.
         package static let problems = 32
     }
 
-    /// Notes what is wrong with its subject now; it goes on since it began.
+    /// Adds a problem, or replaces the one with the same subject while keeping the earlier start time.
     package mutating func note(_ problem: Problem) {
         var problem = problem
         if let known = all.firstIndex(where: { $0.subject == problem.subject }) {
@@ -20,10 +20,9 @@ package struct ProblemList: Equatable, Sendable {
         insert(problem)
     }
 
-    /// Nothing is wrong with `subject` any more.
     package mutating func settle(_ subject: String) { all.removeAll { $0.subject == subject } }
 
-    /// All that is wrong with the subjects of one kind, which begin with `prefix`: what is not among `problems` is over.
+    /// Records `problems` and removes every other problem whose subject starts with `prefix`.
     package mutating func replace(_ prefix: String, with problems: [Problem]) {
         let remaining = Set(problems.map(\.subject))
         all.removeAll { $0.subject.hasPrefix(prefix) && !remaining.contains($0.subject) }

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// A counter for each case of an enum whose raw values count from 0.
+/// One atomic counter for each case of an enum whose raw values are consecutive from 0.
 struct CaseCounters<Case: CaseIterable & RawRepresentable<Int>>: ~Copyable, @unchecked Sendable {
     private let counters: UnsafeMutablePointer<Atomic<UInt64>>
 

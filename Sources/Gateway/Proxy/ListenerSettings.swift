@@ -1,19 +1,20 @@
 import Posix
 import TLS
 
-/// How the clients of one listener are served.
+/// The protocol settings of one listener: TLS, HTTP/2, the PROXY protocol and the HTTPS redirect.
 package final class ListenerSettings: @unchecked Sendable {
-    /// By which routes know the listener; 0 for one without a name.
+    /// The hash of the listener's name, by which routes match it, or 0 for an unnamed listener.
     let name: UInt64
-    /// Nil: their connections are plain.
+    /// The TLS configuration, or nil for a plaintext listener.
     let server: TLSServer?
-    /// Whole field lines that every answer has in addition.
+    /// Complete header field lines that are added to every response.
     let addedFields: UnsafeRawBufferPointer
-    /// Every request is answered with the same place at this port by HTTPS; 0: requests are served.
+    /// If nonzero, every request is redirected to the same URL over HTTPS on this port.
     let redirectPort: UInt16
-    /// The only peers that may connect, each of which says first whose connection it is; empty: anybody connects.
+    /// The networks that may connect, using the PROXY protocol. If empty, anyone may connect and no PROXY header is
+    /// expected.
     let proxies: [IPNetwork]
-    /// Their clients may speak HTTP/2: with TLS where the handshake agrees on it, without it by beginning so.
+    /// Whether clients may use HTTP/2, negotiated by ALPN over TLS or with prior knowledge over plaintext.
     let takesHTTP2: Bool
 
     package init(
@@ -32,26 +33,26 @@ package final class ListenerSettings: @unchecked Sendable {
 
     package static let plain = ListenerSettings()
 
-    /// Whether another node can go on with a connection by what its socket alone says.
+    /// Whether another node can take over this listener's connections from their TCP state alone.
     var arePortable: Bool { server == nil && proxies.isEmpty }
 
     func believe(_ peer: IPAddress) -> Bool { proxies.isEmpty || proxies.contains { $0.contains(peer) } }
 }
 
-/// The settings of all listeners, by where they listen.
+/// The settings of all listeners, keyed by listening address or port.
 package struct ListenerSettingsPlan: Sendable {
-    /// Nil for a listener that must not serve, because it can not be secured.
+    /// Settings by exact address. A nil value marks a listener that must not serve because its TLS setup failed.
     private var addresses: [SocketAddress: ListenerSettings?] = [:]
     private var ports: [UInt16: ListenerSettings?] = [:]
 
     package init() {}
 
-    /// Of an address that a node has for a listener by itself.
+    /// Sets the settings for one specific listening address. They take precedence over the settings for its port.
     package mutating func set(_ settings: ListenerSettings?, at address: SocketAddress) {
         addresses.updateValue(settings, forKey: address)
     }
 
-    /// Of a port on any other address.
+    /// Sets the settings for a port on all addresses that have no settings of their own.
     package mutating func set(_ settings: ListenerSettings?, port: UInt16) { ports.updateValue(settings, forKey: port) }
 
     package func settings(at address: SocketAddress) -> ListenerSettings? {

@@ -1,13 +1,14 @@
 import Posix
 
-/// Lets something that anybody outside can cause be logged, at a bounded rate.
+/// Rate-limits a log message that remote peers can trigger.
 struct LogPace {
     private static let pause = Nanoseconds.seconds(10)
 
     private var nextLine = Instant.zero
     private var untold = 0
 
-    /// What ends the line of this one: how many there were since the line before. Nil: it gets none.
+    /// Returns nil if this occurrence must not be logged. Otherwise returns a suffix for the log line, which states how
+    /// many occurrences were suppressed since the previous line.
     mutating func next(at now: Instant) -> String? {
         guard now >= nextLine else {
             untold += 1

@@ -2,10 +2,10 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// Virtual addresses in 127.0.0.0/8, which every Linux machine has: holding one means to listen on it. Needs no
-/// privilege, so it serves demos and tests on one machine.
+/// A provider for virtual addresses in 127.0.0.0/8, which every Linux machine has, so holding one just means listening
+/// on it. It needs no privileges and is meant for demos and tests on one machine.
 package final class LoopbackProvider: VirtualIPProvider {
-    /// How the worker pool opens and closes listeners. Both take effect before they return.
+    /// Callbacks that open and close listeners in the worker pool. Both take effect before they return.
     package struct Listeners {
         package let open: (SocketAddress) throws(SystemError) -> ListenerID
         package let close: (ListenerID) -> Void
@@ -34,7 +34,8 @@ package final class LoopbackProvider: VirtualIPProvider {
     package var hasCarrier: Bool { true }
     package var followsLease: Bool { false }
 
-    /// Fails only when not one port can be opened: a port that something else uses must not take the others along.
+    /// Listens on all configured ports of `address`. Throws only if none can be opened, so that one port in use does
+    /// not take down the others.
     package func claim(_ address: IPAddress, until end: Instant) throws(VirtualIPError) {
         guard address.isIPv4, address.isLoopback else {
             throw VirtualIPError(

@@ -3,29 +3,27 @@ import Raft
 import TLS
 import VirtualIP
 
-/// How the data path serves; fixed at start.
+/// The options of the data path. They are fixed at startup.
 package struct ProxyOptions: Sendable {
-    /// Threads that serve clients, 1…256.
+    /// The number of threads that serve clients, from 1 to 256.
     package var workers: Int
-    /// What tools show for the threads: worker n is `name-n`. At most 11 bytes.
+    /// The prefix of the worker threads' names, at most 11 bytes. Worker n is called `prefix-n`.
     package var threadName: String
-    /// Binds worker n to processor n, wrapping round.
+    /// Whether worker n is pinned to CPU n, modulo the number of CPUs.
     package var pinsWorkers: Bool
     package var limits: ProxyLimits
     package var pauses: ProxyPauses
     package var memory: MemoryLimits
     package var engine: EngineChoice
-    /// Nil: requests are not logged.
     package var accessLog: AccessLogOptions?
-    /// Nil: a killed process takes its connections with it.
+    /// Stores idle connections with the guard, so that they survive if this process is killed. Nil disables that.
     package var custody: Custody?
-    /// Nil: other nodes are told nothing of open connections.
+    /// Publishes open connections to other nodes, so that they can be rebuilt if this machine dies. Nil disables that.
     package var sharing: ConnectionSharing?
-    /// Has the counts of rate limits.
     package var limiter: RateLimiter
-    /// What routes keep for others.
     package var cache: AnswerStore
-    /// How other nodes are let in that want what the cache has; nil: nobody asks.
+    /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
+    /// cache worker.
     package var desk: TLSServer?
 
     package init(
@@ -51,14 +49,14 @@ package struct ProxyOptions: Sendable {
         self.desk = desk
     }
 
-    /// Of those that serve clients.
     var ofWorker: ProxyOptions {
         var options = self
         options.desk = nil
         return options
     }
 
-    /// Of the one that serves other nodes: it keeps nothing of them when it ends.
+    /// These options, adjusted for the worker that serves other nodes' cache fetches. Its connections are neither
+    /// logged nor migrated.
     var ofDesk: ProxyOptions {
         var options = self
         (options.accessLog, options.custody, options.sharing) = (nil, nil, nil)
@@ -68,19 +66,19 @@ package struct ProxyOptions: Sendable {
     }
 }
 
-/// How many connections a node takes and makes.
+/// Limits on a node's client and backend connections.
 package struct ProxyLimits: Sendable {
-    /// Client connections at once, over all workers; further ones are reset and counted as refused.
+    /// The maximum number of client connections across all workers. Further connections are reset and counted as
+    /// refused.
     package var clients: Int
-    /// Requests over HTTP/2 that one worker serves at once; further ones are refused, and clients may repeat them.
+    /// The maximum number of concurrent HTTP/2 streams from clients per worker. Further streams are refused, and
+    /// clients may retry them.
     package var streams: Int
-    /// The same of one connection.
     package var streamsPerConnection: Int
-    /// Connections of one worker to backends at once, idle ones included.
+    /// The maximum number of backend connections per worker, including idle ones.
     package var upstreamConnections: Int
-    /// Idle connections that one worker keeps for one backend.
     package var idlePerBackend: Int
-    /// Connections that may wait in the kernel for one worker to accept them.
+    /// The length of the kernel's accept queue for each worker's listening socket.
     package var backlog: Int32
 
     package init(
@@ -95,34 +93,37 @@ package struct ProxyLimits: Sendable {
         self.backlog = backlog
     }
 
-    /// Nodes have few connections, each with one question at a time. Strangers may have as many until they are found out, and
-    /// take none from clients.
+    /// The limits of the peer cache worker. Nodes open few connections, each with one request at a time.
+    /// Unauthenticated peers can use up these slots until they are rejected, but never those of clients.
     static let desk = ProxyLimits(clients: 256, streams: 1, upstreamConnections: 256, idlePerBackend: 64)
 
     package static let standard = ProxyLimits(clients: 65_536, upstreamConnections: 32_768, idlePerBackend: 1024)
 }
 
-/// Times that are no client's or backend's business to choose.
+/// Internal timeouts and delays of the data path, as opposed to those configured for clients and upstreams.
 package struct ProxyPauses: Sendable {
-    /// After the last response byte, for the client to close or to read an early answer.
+    /// How long a lingering close waits after the last response byte, so that the client can close or read an early
+    /// response.
     package var linger: Nanoseconds
-    /// For which a backend that failed a connect is passed over.
+    /// How long a backend is avoided after a failed connect.
     package var ejection: Nanoseconds
-    /// Before accepting again after the process ran out of descriptors or memory.
+    /// How long accepting is paused after the process has run out of descriptors or memory.
     package var accept: Nanoseconds
-    /// For which a connection to a backend is not used again after a response to HEAD, 204 or 304. A body that the backend
-    /// sends nevertheless can be held back by a delayed acknowledgement, 40 ms.
+    /// How long a backend connection is withheld from reuse after a response to HEAD, or a 204 or 304. If the backend
+    /// wrongly sends a body, a delayed ACK can hold that body back for 40 ms.
     package var rest: Nanoseconds
-    /// In which another node has to show that it brings an answer, before this one asks the backend.
+    /// How long the node that owns a cache key has to send a first response or heartbeat, before this node goes to the
+    /// backend itself.
     package var owner: Nanoseconds
     /// A fetch from another node fails when that node sends nothing for this long.
     package var silence: Nanoseconds
-    /// Without a request, after which an HTTP/2 client is sent away that connected while its address retires.
+    /// The idle time after which GOAWAY is sent to an HTTP/2 client that connected while its virtual address was moving
+    /// to another node.
     package var lull: Nanoseconds
-    /// Time that a peer has to prove that it is a node, and to begin its request.
+    /// The time that a peer has to authenticate as a cluster node and start its request.
     package var visitor: Nanoseconds
-    /// A draining worker gets no more changes, so it admits requests on open connections only for this long. After an upgrade
-    /// it is over before `gwnode upgrade` returns.
+    /// How long a draining worker still admits requests on open connections. The time is short because the worker gets
+    /// no more configuration changes. After an upgrade, it ends before `gwnode upgrade` returns.
     package var lastRequests: Nanoseconds
 
     package init(
@@ -143,8 +144,8 @@ package struct ProxyPauses: Sendable {
         self.lastRequests = lastRequests
     }
 
-    /// Nodes that need a long lease are busy or far apart. They would always miss the standard time of an owner, and then
-    /// each would ask the backend.
+    /// Scales `peerFirstResponse` with the Raft lease. Nodes that need a long lease are busy or far apart. They would
+    /// always miss the default timeout, and each would then go to the backend itself.
     package init(amongNodesWith timing: Timing) {
         self.init()
         owner = max(owner, timing.lease / 2)

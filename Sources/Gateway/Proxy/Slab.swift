@@ -1,16 +1,16 @@
-/// The number of a place in a slab. What lies in slabs of its own has a type of its own for it, so that none can be taken for
-/// another.
+/// An index into a `Slab`. Each kind of element has its own index type, so that the compiler rejects an index into the
+/// wrong slab.
 package protocol SlabIndex: Hashable, Sendable {
     var index: UInt32 { get }
     init(_ index: UInt32)
 }
 
-/// Fixed places for plain structs, reached by pointer. Freed places are used again last-in first-out.
+/// A fixed-capacity pool of trivial structs with stable addresses. Freed slots are reused in LIFO order.
 ///
-/// Address space is reserved for the full capacity; memory is touched only up to the most that was in use.
+/// Address space is reserved for the full capacity, but memory is only touched up to the high-water mark.
 package struct Slab<Element, Index: SlabIndex>: ~Copyable {
-    // The first member has to be a pointer. For `slab[slot].pointee.x = y` the thread sanitizer of Swift 6.3 takes it for the
-    // slab's address, and of a number it can make none (swiftlang/swift#86265).
+    // The first stored property must be a pointer. For `slab[slot].pointee.x = y`, the thread sanitizer of Swift 6.3
+    // treats it as the slab's address, which fails for an integer (swiftlang/swift#86265).
     private let elements: UnsafeMutablePointer<Element>
     package let firstIndex: UInt32
     package let capacity: Int
@@ -19,7 +19,8 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
     private var freeCount = 0
     private var touched = 0
 
-    /// Slots are numbered from `firstIndex` on, so that several slabs share one engine.
+    /// Creates a slab whose slots are numbered from `firstIndex`, so that several slabs can share the index space of
+    /// one engine.
     package init(firstIndex: UInt32, capacity: Int) {
         precondition(_isPOD(Element.self), "elements are dropped without being deinitialised")
         precondition(capacity > 0 && capacity < Int(UInt32.max) - Int(firstIndex), "slab capacity out of range")
@@ -39,7 +40,7 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
         slot.index >= firstIndex && slot.index - firstIndex < UInt32(capacity)
     }
 
-    /// Nil when every place is taken.
+    /// Stores `element` in a free slot and returns its index, or nil if the slab is full.
     package mutating func insert(_ element: Element) -> Index? {
         let place: Int
         if freeCount > 0 {
@@ -68,6 +69,6 @@ package struct Slab<Element, Index: SlabIndex>: ~Copyable {
         return elements + Int(slot.index &- firstIndex)
     }
 
-    /// Every place that was ever used, the freed ones included.
+    /// The indices of all slots that have ever been used, including those that are free again.
     package var touchedSlots: Range<UInt32> { firstIndex..<(firstIndex + UInt32(touched)) }
 }

@@ -1,12 +1,12 @@
 import Glibc
 import Posix
 
-/// One deadline a slot, with coarse ticks and constant-time operations.
+/// A hashed timer wheel with one deadline per slot, coarse ticks and constant-time operations.
 ///
-/// A deadline that moves later costs one store: the entry stays in its bucket and is moved on when the bucket
-/// comes round. Deadlines never fire early; they fire at most one tick late.
+/// Postponing a deadline costs a single store: the entry stays in its bucket and is relinked when the wheel reaches
+/// that bucket. Timers never fire early, and at most one tick late.
 package struct TimerWheel<Index: SlabIndex>: ~Copyable {
-    /// 2^24 ns, about 17 ms.
+    /// One tick is 2^24 ns, about 17 ms.
     private static var tickShift: UInt64 { 24 }
     private static var bucketCount: UInt64 { 1024 }
     private static var bucketMask: UInt64 { bucketCount - 1 }
@@ -15,15 +15,15 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
     private let entries: UnsafeMutablePointer<Entry>
     private let capacity: Int
     private let buckets: UnsafeMutablePointer<UInt32>
-    /// One bit a bucket, set while the bucket has entries.
+    /// A bitmap of the buckets that have entries.
     private let occupied: UnsafeMutablePointer<UInt64>
-    /// The tick whose bucket is looked at next.
+    /// The tick whose bucket `expire` examines next.
     private var currentTick: UInt64
     private var linkedCount = 0
 
     package init(capacity: Int, now: Instant) {
         self.capacity = capacity
-        // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
+        // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
         entries = calloc(capacity, MemoryLayout<Entry>.stride)!.bindMemory(to: Entry.self, capacity: capacity)
         buckets = .allocate(capacity: Int(TimerWheel.bucketCount))
         buckets.initialize(repeating: TimerWheel.absent, count: Int(TimerWheel.bucketCount))
@@ -38,7 +38,6 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
         occupied.deallocate()
     }
 
-    /// Sets or replaces the slot's deadline.
     @inline(__always)
     package mutating func set(_ slot: Index, at deadline: Instant) {
         precondition(Int(slot.index) < capacity)
@@ -56,7 +55,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
         entries[Int(slot.index)].deadline = 0
     }
 
-    /// Takes one slot whose deadline has passed, nil when there is none.
+    /// Removes and returns one slot whose deadline has passed, or nil if there is none.
     package mutating func expire(now: Instant) -> Index? {
         let nowTick = now.nanoseconds >> TimerWheel.tickShift
         while currentTick <= nowTick {
@@ -82,7 +81,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
         return nil
     }
 
-    /// When `expire` is worth calling again. It can be earlier than the earliest deadline, never later.
+    /// The time at which `expire` should next be called. It may be earlier than the earliest deadline, but never later.
     package func nextDeadline() -> Instant {
         guard linkedCount > 0 else { return .distantFuture }
         let words = TimerWheel.bucketCount / 64
@@ -98,7 +97,8 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
         preconditionFailure("linked entries, but every bucket is marked empty")
     }
 
-    /// Links into the bucket of the deadline, or into the furthest one when the deadline lies beyond all.
+    /// Links the entry into the bucket of its deadline, or into the furthest bucket if the deadline is beyond the
+    /// wheel's range.
     private mutating func link(_ index: UInt32) {
         let entry = entries + Int(index)
         let furthest = currentTick + TimerWheel.bucketCount - 1
@@ -131,9 +131,9 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
 }
 
 private struct Entry: BitwiseCopyable {
-    /// In ticks, zero when there is no deadline.
+    /// The deadline in ticks, or zero if the timer is not armed.
     var deadline: UInt64
-    /// The tick whose bucket the entry is linked in, zero when it is in none.
+    /// The tick of the bucket that contains this entry, or zero if the entry is not linked.
     var linkedTick: UInt64
     var next: UInt32
     var previous: UInt32

@@ -2,7 +2,7 @@ import Synchronization
 import TLS
 import VirtualIP
 
-/// The counters of one worker: only its thread writes, any thread reads.
+/// The counters of one worker. Only its thread writes to them; any thread may read them.
 struct WorkerCounters: ~Copyable {
     let requests = Atomic<UInt64>(0)
     let responses1xx = Atomic<UInt64>(0)
@@ -21,7 +21,7 @@ struct WorkerCounters: ~Copyable {
     let clientConnections = Atomic<Int>(0)
     let upstreamConnections = Atomic<Int>(0)
     let upstreamStreams = Atomic<Int>(0)
-    /// Of the open ones of clients: the guard would move them if the process were killed now.
+    /// The number of open client connections that the guard could migrate if this process were killed now.
     let guardedConnections = Atomic<Int>(0)
     let handshakes = HandshakeCounters()
     let introductions = IntroductionCounters()
@@ -103,7 +103,7 @@ struct WorkerCounters: ~Copyable {
 }
 
 extension Atomic where Value == UInt64 {
-    /// For a counter with one writer: a plain store in place of a locked instruction.
+    /// Increments a single-writer counter with a plain store, which is cheaper than a locked instruction.
     @inline(__always)
     borrowing func increase(by amount: UInt64 = 1) {
         store(load(ordering: .relaxed) &+ amount, ordering: .relaxed)
@@ -111,7 +111,7 @@ extension Atomic where Value == UInt64 {
 }
 
 extension Atomic where Value == Int {
-    /// For a gauge with one writer: a plain store in place of a locked instruction.
+    /// Adjusts a single-writer gauge with a plain store, which is cheaper than a locked instruction.
     @inline(__always)
     borrowing func change(by amount: Int) {
         store(load(ordering: .relaxed) &+ amount, ordering: .relaxed)

@@ -3,14 +3,15 @@ import Posix
 import Synchronization
 import VirtualIP
 
-/// Sockets and connections that go from one process of this machine to the next.
+/// Passing listeners and connections from the old process to the new one during an upgrade.
 extension WorkerPool {
     package var count: Int { workers.count }
 
-    /// Takes over sockets that listen already; `addListener` uses them where it is asked for their addresses.
+    /// Takes ownership of listening sockets from the old process. `addListener` uses them instead of opening new ones
+    /// for the same address.
     package func inherit(_ sockets: [SocketAddress: [Int32]]) { state.withLock { $0.inherited = sockets } }
 
-    /// Those of them that were not asked for yet.
+    /// The addresses of the inherited sockets that no listener has claimed yet.
     package var inherited: Set<SocketAddress> { state.withLock { Set($0.inherited.keys) } }
 
     package func dropInherited() {
@@ -21,7 +22,7 @@ extension WorkerPool {
         for descriptor in sockets.values.joined() { close(descriptor) }
     }
 
-    /// Copies of the listening sockets of all workers, which are the caller's.
+    /// Duplicates of all workers' listening sockets, by address. The caller owns the descriptors.
     package var sharedListeners: [SocketAddress: [Int32]] {
         state.withLock { state in
             var shared: [SocketAddress: [Int32]] = [:]
@@ -32,8 +33,8 @@ extension WorkerPool {
         }
     }
 
-    /// Leaves listeners, and connections as soon as they rest, to another process of this machine. The threads end when
-    /// all others have ended too, or at the deadline.
+    /// Hands the listeners to the new process, and each connection as soon as it is idle. The workers exit when their
+    /// remaining connections have ended, or at the deadline.
     package func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         state.withLock { state in
             state.isLeftToNewProcess = true
@@ -43,7 +44,7 @@ extension WorkerPool {
         }
     }
 
-    /// Stops listening on these addresses, also for another process that has copies of the sockets.
+    /// Stops listening on these addresses. This also affects another process that holds duplicates of the sockets.
     package func removeListeners(on addresses: Set<IPAddress>) {
         let listeners = state.withLock { state in
             state.addresses.indices.filter { state.addresses[$0].map { addresses.contains($0.ip) } ?? false }
@@ -51,7 +52,7 @@ extension WorkerPool {
         for listener in listeners { removeListener(ListenerID(listener)) }
     }
 
-    /// The sockets of a former process that still listen there.
+    /// Removes and returns the inherited sockets for `address` that are still listening, and closes the others.
     func takeInherited(_ address: SocketAddress) -> [Int32] {
         let descriptors = state.withLock { $0.inherited.removeValue(forKey: address) } ?? []
         return descriptors.filter { descriptor in

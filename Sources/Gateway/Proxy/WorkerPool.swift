@@ -9,39 +9,36 @@ import VirtualIP
 /// All methods may be called from any thread.
 package final class WorkerPool: Sendable {
     struct State {
-        /// By listener, the sockets of all workers; empty when the number is free.
+        /// The listening sockets of all workers, indexed by listener ID. An empty entry marks a free ID.
         var listeners = [[Int32]](repeating: [], count: ListenerID.maximum)
-        /// Their addresses.
+        /// The address of each listener, indexed by listener ID.
         var addresses = [SocketAddress?](repeating: nil, count: ListenerID.maximum)
         var plan = ListenerSettingsPlan()
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
-        /// Another process of this machine serves new clients.
         var isLeftToNewProcess = false
-        /// Listening sockets of a former process, until they are asked for.
+        /// Listening sockets from the old process of an upgrade that no listener has claimed yet.
         var inherited: [SocketAddress: [Int32]] = [:]
     }
 
     let workers: [WorkerHandle]
-    /// Serves other nodes; nil where there are none.
+    /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
     let desk: WorkerHandle?
-    /// The one that the workers use; not `auto`.
+    /// The I/O engine that the workers use. It is never `auto`.
     package let engine: EngineChoice
     private let backlog: Int32
     private let accessLog: AccessLog?
     package let moves = MoveTally()
     package let rebuilds = RebuildTally()
-    /// The one that the workers use.
     package let limiter: RateLimiter
-    /// The same.
     package let cache: AnswerStore
     private let sharing: ConnectionSharing?
     private let passwords: PasswordChecker
     package let tokenKeys: KeyFetcher
     let state = Mutex(State())
 
-    /// Starts the threads.
+    /// Starts the worker threads, and returns once all of them have initialized.
     package init(_ options: ProxyOptions, table: RoutingTable) throws(SystemError) {
         var handles: [WorkerHandle] = []
         precondition(table.workers >= options.workers, "every worker has a place to count at")
@@ -97,7 +94,7 @@ package final class WorkerPool: Sendable {
             [.event("workers-started"), .workers(options.workers), .engine(engine.rawValue)])
     }
 
-    /// Routes new requests by `table`; requests under way keep theirs.
+    /// Makes the workers route new requests with `table`. In-flight requests keep their current table.
     package func publish(_ table: RoutingTable) {
         precondition(table.workers >= workers.count, "every worker has a place to count at")
         tokenKeys.serve(table.issuers.values)
@@ -105,23 +102,27 @@ package final class WorkerPool: Sendable {
         desk?.post(.publish(table))
     }
 
-    /// The generation of the oldest routing table that a request or a worker still uses, for `RoutingTable.init`.
+    /// The generation of the oldest routing table that any worker or request still uses. `RoutingTable.init` needs this
+    /// value.
     package var oldestAdoptedGeneration: UInt64 {
         (workers + [desk].compactMap(\.self)).reduce(UInt64.max) {
             min($0, $1.oldestGeneration.load(ordering: .acquiring))
         }
     }
 
-    /// Has somebody served who claims to be another node, and wants what the cache has.
+    /// Hands the peer cache worker a connection from a peer that claims to be a cluster node.
+    ///
     /// - Parameters:
-    ///   - descriptor: of the connection, which is the pool's from now on.
-    ///   - listener: the word of its `VisitorGreeting`.
+    ///   - descriptor: The connection's socket. The pool takes ownership of it.
+    ///   - listener: The listener name hash from the peer's `VisitorGreeting`.
     package func serveNode(on descriptor: Int32, listener: UInt64) {
         if desk?.mailbox.post(.takeVisitor(descriptor, listener: listener)) != true { close(descriptor) }
     }
 
-    /// Listens on `address` with one socket a worker; the kernel spreads connections over them.
-    /// - Returns: the listener and the address it has, with the port the kernel chose if that was 0.
+    /// Listens on `address` with one SO_REUSEPORT socket per worker, across which the kernel spreads connections.
+    ///
+    /// - Returns: The listener's ID and its bound address, which has the port that the kernel chose if port 0 was
+    ///   requested.
     package func addListener(
         _ address: SocketAddress, options: Socket.ListenOptions = []
     ) throws(SystemError) -> (ListenerID, SocketAddress) {
@@ -133,7 +134,7 @@ package final class WorkerPool: Sendable {
             guard !state.isStopping, !state.isLeftToNewProcess, let id = state.freeListener() else { return nil }
             state.listeners[id.value] = descriptors
             state.addresses[id.value] = address
-            // Posted under the lock, so that no removal can overtake it.
+            // Post while holding the lock, so that no removal of this listener can overtake the command.
             for (worker, descriptor) in zip(workers, descriptors) {
                 post(.addListener(id, descriptor: descriptor, settings), to: worker)
             }
@@ -146,7 +147,7 @@ package final class WorkerPool: Sendable {
         return (id, bound)
     }
 
-    /// How clients are served that connect from now on, at the addresses that are there and those that are added.
+    /// Applies listener settings to connections accepted from now on, on both existing and future listeners.
     package func setSettings(_ plan: ListenerSettingsPlan) {
         state.withLock { state in
             state.plan = plan
@@ -157,51 +158,52 @@ package final class WorkerPool: Sendable {
         }
     }
 
-    /// What a request has waited for between two steps of its route is there.
+    /// Resumes a request that was suspended for a rate limit decision.
     package func proceed(_ request: PausedRequest, _ decision: LimitDecision) {
         workers[request.worker].post(.proceed(request, .limit(decision)))
     }
 
     /// Stops listening.
     ///
-    /// When this returns no new connection can be made, however busy the workers are. Connections that were made
-    /// close when they are idle, else with the response under way: their clients are to find the next holder of the
-    /// address. With `acceptsWaiting` each worker first takes the connections that the kernel has completed, and all
-    /// that were made stay.
+    /// Once this returns, no new connection can be made, however busy the workers are. Existing connections close when
+    /// idle, or else after the response in flight, so that their clients reconnect to the next holder of the address.
+    /// With `acceptsQueued`, each worker instead first accepts the connections in its accept queue, and all connections
+    /// stay open.
     package func removeListener(_ id: ListenerID, acceptsWaiting: Bool = false) {
         state.withLock { state in
             let descriptors = state.listeners[id.value]
             guard !descriptors.isEmpty, !state.isStopping, !state.isLeftToNewProcess else { return }
             state.listeners[id.value] = []
             if !acceptsWaiting {
-                // The workers close these descriptors only on the command below.
+                // The descriptors are still valid here, because the workers close them only on the command below.
                 for descriptor in descriptors { shutdown(descriptor, Int32(SHUT_RDWR)) }
             }
             for worker in workers { post(acceptsWaiting ? .finishListener(id) : .removeListener(id), to: worker) }
         }
     }
 
-    /// Prepares clients of `addresses`, and of no others any more, for a move of these: their next answers say
-    /// `Connection: close`. With `endsIdle` connections without a request under way, and tunnels, end at once.
+    /// Prepares the clients of `addresses` for a move of those addresses: their next responses carry `Connection:
+    /// close`. The set replaces that of any earlier call. With `closesIdle`, idle connections and tunnels are closed
+    /// immediately.
     package func retire(_ addresses: Set<IPAddress>, endsIdle: Bool) {
         post(.retire(addresses, endsIdle: endsIdle))
     }
 
-    /// Has the workers count what is under way for clients of `addresses`, before these leave.
+    /// Makes the workers count the in-flight requests on connections to `addresses`, before those connections migrate.
     package func announceDeparture(from addresses: Set<IPAddress>) -> DepartingConnections {
         let departing = DepartingConnections(addresses: addresses, workers: workers.count)
         post(.announce(departing))
         return departing
     }
 
-    /// Lets the connections go that are between two requests, now and as they get there; the others are gathered when
-    /// they do. Connections that were made and not accepted yet are gathered, too.
+    /// Detaches the migrating connections into `departing`, each as soon as it is between requests. Connections that
+    /// are still in the accept queue are included.
     package func depart(_ departing: DepartingConnections) { post(.depart(departing)) }
 
-    /// Ends a departure, whether or not the connections have left.
+    /// Ends a connection migration, whether or not the connections have left.
     package func endDeparture() { post(.stayed) }
 
-    /// Goes on with open connections, which the workers share.
+    /// Distributes migrated connections among the workers, which continue serving them.
     package func takeIn(_ connections: [ArrivingConnection]) {
         for (index, worker) in workers.enumerated() {
             let own = stride(from: index, to: connections.count, by: workers.count).map { connections[$0] }
@@ -209,12 +211,12 @@ package final class WorkerPool: Sendable {
         }
     }
 
-    /// Drops all connections to `addresses`, which left this machine while it could not let go of them in order, as another
-    /// one has gone on with them. Their clients notice nothing.
+    /// Drops all connections to `addresses` without sending FIN or RST, so that their clients notice nothing. This is
+    /// for addresses that moved away without an orderly migration, and whose connections another node has rebuilt.
     package func abandon(_ addresses: Set<IPAddress>) { post(.abandon(addresses)) }
 
-    /// Ends the workers: no connection is accepted any more, idle ones close, requests under way may finish until
-    /// `deadline`. Returns when all threads have ended.
+    /// Stops the workers. They accept no more connections and close idle ones, and in-flight requests may finish until
+    /// `deadline`. Returns when all threads have exited.
     package func stop(drainingUntil deadline: Instant = .zero) {
         let threads = state.withLock { state -> [Thread] in
             guard !state.isStopping else { return [] }
@@ -229,7 +231,7 @@ package final class WorkerPool: Sendable {
         accessLog?.stop()
     }
 
-    /// Opens the file of the access log again, for whoever has renamed it.
+    /// Reopens the access log file, for log rotation.
     package func reopenAccessLog() { accessLog?.reopen() }
 
     package var statistics: ProxyStatistics {
@@ -243,7 +245,7 @@ package final class WorkerPool: Sendable {
         return total
     }
 
-    /// A part of the statistics, for those who ask often.
+    /// The connection migration counters alone, for frequent callers that do not need all of `statistics`.
     package var moved: MovedConnections {
         var moved = MovedConnections()
         for worker in workers { worker.counters.pointee.add(to: &moved) }
@@ -251,7 +253,7 @@ package final class WorkerPool: Sendable {
         return moved
     }
 
-    /// Of machines that died.
+    /// The counts of connections that were rebuilt after another machine died.
     package var rebuilt: RebuiltConnections { rebuilds.counts(sharing) }
 
     private func post(_ command: WorkerCommand) {
@@ -270,7 +272,7 @@ package final class WorkerPool: Sendable {
         do {
             for _ in workers.dropFirst(descriptors.count) {
                 let socket = try Socket.listen(on: bound, options: options, backlog: backlog)
-                // Accepted connections inherit both.
+                // Accepted connections inherit both socket options.
                 Socket.setNoDelay(socket.raw)
                 Socket.limitUnsent(socket.raw)
                 if bound.port == 0, let actual = Socket.localAddress(of: socket.raw) { bound.port = actual.port }
@@ -285,7 +287,8 @@ package final class WorkerPool: Sendable {
 }
 
 extension WorkerPool.State {
-    /// Numbers go round, so that one is not used again while a worker may still be finishing its listener.
+    /// Returns an unused listener ID. IDs are assigned round-robin, so that none is reused while a worker may still be
+    /// closing its previous listener.
     fileprivate mutating func freeListener() -> ListenerID? {
         for _ in 0..<ListenerID.maximum {
             let candidate = nextListener

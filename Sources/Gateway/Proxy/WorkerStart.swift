@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// What a worker begins with. It is made on its own thread: the kernel ties an io_uring to the thread that sets it up, and
-/// would later interrupt that thread's blocking calls.
+/// The inputs from which a `Worker` is created on its own thread. The kernel ties an io_uring to the thread that sets
+/// it up, and would later interrupt that thread's blocking calls.
 struct WorkerStart: Sendable {
     let handle: WorkerHandle
     let peers: [WorkerHandle]
@@ -15,13 +15,13 @@ struct WorkerStart: Sendable {
     let tokenKeys: KeyFetcher
 
     func run<E: Engine & ~Copyable>(_ engine: E.Type, _ answer: WorkerAnswer) {
-        // A splice to a closed socket, unlike a send, can not be told not to raise it.
+        // Block SIGPIPE. Unlike send(2), splice(2) has no flag that suppresses it for a closed socket.
         var signals = sigset_t()
         sigemptyset(&signals)
         sigaddset(&signals, SIGPIPE)
         pthread_sigmask(SIG_BLOCK, &signals, nil)
         do throws(SystemError) {
-            // Random choices of the workers have to differ.
+            // Each worker needs its own seed, so that their random choices differ.
             let seed = UInt64.random(in: 0 ... .max)
             var worker = try Worker<E>(
                 handle: handle, peers: peers, options: options, table: table, admission: admission,
@@ -35,7 +35,7 @@ struct WorkerStart: Sendable {
     }
 }
 
-/// Whether a thread could begin.
+/// Lets the creator of a worker thread wait until the worker has initialized or failed.
 final class WorkerAnswer: Sendable {
     private let error = Mutex<SystemError?>(nil)
     private let isThere: WakeEvent

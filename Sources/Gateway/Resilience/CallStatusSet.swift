@@ -1,6 +1,6 @@
-/// Statuses of gRPC after which a call may go to another backend, one bit each.
+/// A bit set of the gRPC status codes after which a call may be retried at another backend.
 package struct CallStatusSet: Hashable, Sendable {
-    /// Those that another backend can change, by their names in gRPC.
+    /// The status codes for which another backend might do better. The raw values are gRPC's names.
     package enum Member: String, CaseIterable, Sendable {
         case cancelled = "CANCELLED"
         case unknown = "UNKNOWN"

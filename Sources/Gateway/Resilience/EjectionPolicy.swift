@@ -1,20 +1,22 @@
 import Posix
 
-/// When requests are kept from a backend because of how it answers them, and for how long. Plain memory.
+/// The settings for outlier detection: when a backend is ejected because of its responses, and for how long. This is
+/// plain data without references.
 package struct EjectionPolicy: Equatable, Sendable {
-    /// Failed requests in a row that eject a backend, 0…1000; 0 for never.
+    /// The number of consecutive failed requests that eject a backend, from 0 to 1000. 0 disables this check.
     package var consecutiveFailures: Int
-    /// By how many in a hundred a backend's requests may fail more often than those of the others, 0…100; 0: they
-    /// are not compared.
+    /// By how many percentage points a backend's failure rate may exceed that of the other backends, from 0 to 100. 0
+    /// disables the comparison.
     package var excessPercent: Int
-    /// Requests in an `interval` below which a backend is not compared with the others.
+    /// The minimum number of requests per `interval` for a backend's failure rate to be compared with the others.
     package var minimumRequests: Int
-    /// Over which backends are compared.
+    /// The period over which the failure rates of backends are compared.
     package var interval: Nanoseconds
-    /// The first ejection; the second in a row lasts twice as long, the third three times, up to `maximumTime`.
+    /// The duration of a first ejection. The nth consecutive ejection lasts n times as long, up to `maximumTime`.
     package var time: Nanoseconds
     package var maximumTime: Nanoseconds
-    /// Backends in a hundred that may be ejected at a time, 0…100; never the last one.
+    /// The maximum percentage of backends that may be ejected at once, from 0 to 100. The last backend is never
+    /// ejected.
     package var maximumPercent: Int
 
     package init(
@@ -34,20 +36,21 @@ package struct EjectionPolicy: Equatable, Sendable {
 
     package static let standard = EjectionPolicy()
 
-    /// How many of `count` backends may be ejected at a time: one at least, so that the smallest groups have it too.
+    /// Returns how many of `count` backends may be ejected at once. The result is rounded up to one, so that ejection
+    /// also works in small upstreams, but one backend always remains.
     func mostEjected(of count: Int) -> Int {
         maximumPercent == 0 ? 0 : min(count - 1, max(1, count * maximumPercent / 100))
     }
 
-    /// Whether a response speaks against its backend. 501 and 505 are about the request.
+    /// Whether a response status counts as a failure of the backend. 501 and 505 do not, because the request causes
+    /// them.
     @inline(__always)
     package static func isFailure(status: UInt16) -> Bool { status >= 500 && status != 501 && status != 505 }
 }
 
-/// Why a backend was ejected.
 package enum EjectionCause: Equatable, Sendable, CustomStringConvertible {
     case consecutiveFailures(Int, last: PassiveFailure)
-    /// In a hundred, of `requests`.
+    /// The backend failed `percent` % of its `requests`, while the other backends failed `others` % of theirs.
     case excess(percent: Int, others: Int, requests: Int)
 
     package var description: String {

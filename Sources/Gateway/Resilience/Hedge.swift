@@ -1,47 +1,45 @@
-/// A request at two backends: when the second one is asked, and whose answer counts (hedged requests, Dean and Barroso,
-/// "The tail at scale", 2013). Of one request at most one hedge is made.
+/// Decides when a request is also sent to a second backend, and which of the two responses wins (hedged requests: Dean
+/// and Barroso, "The tail at scale", 2013). A request is hedged at most once.
 package struct Hedge: Sendable {
     package enum Phase: UInt8, Sendable, CaseIterable {
-        /// Nobody waits for anything.
+        /// No hedge is scheduled.
         case unused
-        /// The first backend has the request; the second is asked when it takes too long.
+        /// The primary backend has the request, and the hedge delay is running.
         case armed
-        /// A connection to the second one is being made.
+        /// The connection for the hedged attempt is being opened.
         case connecting
-        /// Both have the request.
+        /// Both backends have the request, and neither has responded.
         case racing
-        /// One is left, or none, and no further one is asked.
+        /// At most one attempt is left, and the request will not be hedged again.
         case over
     }
 
     package enum Event: Sendable {
-        /// The first backend has the whole request.
+        /// The complete request has been sent to the primary backend.
         case sent
-        /// It has had it for as long as it may alone. `mayAsk`: the budget has room, and another backend too.
+        /// The hedge delay has elapsed. `canHedge` is true if both the retry budget and another backend have capacity.
         case delayed(mayAsk: Bool)
         case secondConnected
-        /// It can not be reached, or lost the request.
+        /// The hedged attempt could not connect or lost its connection.
         case secondFailed
-        /// `isFailure`: with an answer that is not worth passing on while the first one may still come.
+        /// The hedged attempt got a response. `isFailure` marks one that is not worth forwarding while the primary
+        /// backend may still respond.
         case secondAnswered(isFailure: Bool)
         case firstAnswered
-        /// The first attempt would have to be made again elsewhere.
+        /// The primary attempt failed and would have to be retried elsewhere.
         case firstFailed
-        /// The client has its answer, or has gone.
+        /// The client has its response or has disconnected.
         case ended
     }
 
     package enum Action: Equatable, Sendable {
         case none
-        /// Report `delayed` after the delay.
+        /// Start the hedge timer, and report `delayElapsed` when it fires.
         case arm
-        /// Connect to a second backend.
         case askSecond
-        /// Send the request to it, too.
         case sendToSecond
-        /// Give the second attempt up.
         case dropSecond
-        /// Give the first attempt up; the second one takes its place.
+        /// Abandon the primary attempt and continue with the hedged one.
         case replaceFirst
     }
 
@@ -70,7 +68,7 @@ package struct Hedge: Sendable {
         switch event {
         case .sent: .arm
         case .delayed(let mayAsk): mayAsk ? go(to: .connecting, .askSecond) : go(to: .over, .none)
-        // The next attempt is the first one then.
+        // The retry becomes the new primary attempt, and can be hedged in turn.
         case .firstFailed: go(to: .unused, .none)
         case .firstAnswered, .ended: go(to: .over, .none)
         case .secondConnected, .secondFailed, .secondAnswered: .none
@@ -80,7 +78,7 @@ package struct Hedge: Sendable {
     private mutating func whenConnecting(_ event: Event) -> Action {
         switch event {
         case .secondConnected: go(to: .racing, .sendToSecond)
-        // Whoever has no connection yet is no help to a first attempt that failed: that looks for a backend itself.
+        // A hedge that is still connecting cannot replace a failed primary attempt, which is retried in the usual way.
         case .secondFailed, .firstAnswered, .firstFailed, .ended: go(to: .over, .dropSecond)
         case .sent, .delayed, .secondAnswered: .none
         }

@@ -1,15 +1,16 @@
 import Posix
 
-/// How much one node asks of an upstream at a time, and how many requests wait when that is reached. Plain memory.
+/// The limits on one node's concurrent requests to an upstream, and on the queue that forms when they are reached. This
+/// is plain data without references.
 package struct LoadLimits: Equatable, Sendable {
-    /// Under way at all backends, tunnels included; nil for no limit. Over HTTP/1.1 each has a connection of its own, so
-    /// this also limits the connections that are in use.
+    /// The maximum number of in-flight requests across all backends, including tunnels, or nil for no limit. Over
+    /// HTTP/1.1 each request has its own connection, so this also limits the connections in use.
     package var requests: Int?
-    /// The same for each backend.
+    /// The maximum number of in-flight requests at each backend, or nil for no limit.
     package var requestsPerBackend: Int?
-    /// Requests that may wait for one of those to end; further ones get 503 at once.
+    /// The maximum number of queued requests. Further requests get a 503 immediately.
     package var queue: Int
-    /// For which a request waits before it gets 503.
+    /// How long a request may be queued before it gets a 503.
     package var queueTimeout: Nanoseconds
 
     package init(

@@ -1,35 +1,39 @@
 import Posix
 
-/// Who tries, who waits and who fails while no backend of an upstream can be reached.
+/// Decides which requests probe a backend, wait or fail while no backend of an upstream is reachable.
 ///
-/// Requests are the probe. One at a time tries, and the first that gets through ends the outage. Those who waited are let
-/// go as answers come, so that a backend which has just started is not met by all of them at once.
+/// Requests themselves are the probes. One tries at a time, and the first that gets through ends the outage. Queued
+/// requests are then released as responses arrive, so that a backend that has just started is not hit by all of them at
+/// once.
 package struct Outage: Sendable {
     package enum Turn: Equatable, Sendable {
         case tries, waits, fails
     }
 
-    /// Requests wait only in its beginning: what lasts longer is no restart, and their clients are better off with an
-    /// answer.
+    /// Requests wait only during this first part of an outage. A longer outage is not a restart, and clients are better
+    /// off with an immediate error.
     package static let beginning = Nanoseconds.seconds(5)
-    /// From one try to the next while requests wait, and later.
+    /// The time between probes during `waitWindow`. After that, `slowProbeInterval` applies.
     package static let interval = Nanoseconds.milliseconds(50)
     package static let laterInterval = Nanoseconds.milliseconds(100)
-    /// Of those who waited, for each answer.
+    /// The number of queued requests that each response wakes while a backend recovers.
     package static let calledByAnswer = 2
     private static let largestGroup = 256
 
     private var nextTry = Instant.zero
-    /// How many were called at the last look, and may still try.
+    /// The number of requests that the last `poll` woke. `probesAllowed` counts those that have not probed yet.
     private var group = 0
     private var permits = 0
-    /// The last that was heard of a try is good. It may take long to be answered.
+    /// Whether the latest probe has connected. Its response may still take a long time.
     private var isConnected = false
 
     package init() {}
 
-    /// What a request does that finds every backend unreachable, the last one since `began`. `isFirst`: nobody waits
-    /// before it.
+    /// Decides what a request does when it finds every backend unreachable.
+    ///
+    /// - Parameters:
+    ///   - outageStart: The time at which the last backend became unreachable.
+    ///   - isFirst: Whether no other request is queued ahead of this one.
     package mutating func turn(since began: Instant, isFirst: Bool, at now: Instant) -> Turn {
         let isBeginning = now - began < Outage.beginning
         if isFirst, permits > 0 {
@@ -43,8 +47,8 @@ package struct Outage: Sendable {
         return isBeginning || isConnected ? .waits : .fails
     }
 
-    /// How many of those who wait are to be called now. While a connection stands, its request may merely take long:
-    /// each time twice as many follow it.
+    /// Returns the number of queued requests to wake now. While a probe is connected, its response may merely be slow,
+    /// so the number doubles each time.
     package mutating func look(at now: Instant) -> Int {
         guard nextTry <= now else { return 0 }
         nextTry = now + Outage.interval
@@ -55,18 +59,19 @@ package struct Outage: Sendable {
 
     package mutating func connected() { isConnected = true }
 
-    /// Nobody got through, or was thrown out.
+    /// Records that a probe could not connect or was disconnected.
     package mutating func failed(at now: Instant) {
         isConnected = false
         permits = 0
         nextTry = max(nextTry, now + Outage.interval)
     }
 
-    /// When a request gives up that begins to wait now. There is a try after its time is over and before that.
+    /// Returns the deadline of a request that starts waiting at `now`. It has some slack, so that one more probe
+    /// happens after `wait` has elapsed.
     package static func end(of wait: Nanoseconds, from now: Instant) -> Instant { now + wait + interval * 2 }
 
-    /// Whether one that waits since its `end` less `wait` gives up. Nobody is sent away while a backend comes back, unless
-    /// it takes as long again.
+    /// Whether a queued request must give up. While a backend appears to be recovering, its deadline is extended by
+    /// another `wait`.
     package func isOver(_ end: Instant, of wait: Nanoseconds, at now: Instant) -> Bool {
         now >= (isConnected ? end + wait : end)
     }

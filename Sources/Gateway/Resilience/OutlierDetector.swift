@@ -1,12 +1,11 @@
 import Posix
 
-/// Finds the backends of one upstream that answer worse than they should, and says how long each is to be left alone.
+/// Finds the backends of one upstream that fail too many requests, and decides how long to eject each of them.
 ///
-/// Local to a node: what it sees may be the fault of its own path, and an ejection ends by itself.
+/// Ejections are local to a node, because the cause may be that node's own network path, and they expire by themselves.
 package struct OutlierDetector: Sendable {
-    /// What has been counted of a backend since it came.
+    /// A backend's cumulative request and failure counts since it was added.
     package struct Tally: Equatable, Sendable {
-        /// `BackendSlot.runtimeID`.
         package var backend: UInt32
         package var requests: Int
         package var failures: Int
@@ -25,10 +24,11 @@ package struct OutlierDetector: Sendable {
     }
 
     private struct Record: Equatable {
-        /// Ejections in a row, less one for each `time` that it has served since.
+        /// The number of consecutive ejections, reduced by one for each `EjectionPolicy.time` that the backend has
+        /// served since.
         var ejections = 0
         var until = Instant.zero
-        /// At the beginning of the interval.
+        /// The backend's counts at the start of the current interval.
         var tally: Tally?
     }
 
@@ -37,7 +37,10 @@ package struct OutlierDetector: Sendable {
 
     package init() {}
 
-    /// A backend failed `count` requests in a row. `among`: how many backends there are.
+    /// Handles a backend that has failed `count` consecutive requests, and returns its ejection if the policy calls for
+    /// one.
+    ///
+    /// - Parameter backends: The number of backends to which the limit on ejections applies.
     package mutating func failed(
         _ backend: UInt32, inARow count: Int, last: PassiveFailure, among backends: Int, _ policy: EjectionPolicy,
         at now: Instant
@@ -46,12 +49,13 @@ package struct OutlierDetector: Sendable {
         return eject(backend, .consecutiveFailures(count, last: last), among: backends, policy, now)
     }
 
-    /// Whether it is time for `compare`.
     package func isComparisonDue(at now: Instant) -> Bool { nextComparison.map { $0 <= now } ?? true }
 
-    /// Compares the backends over the interval that ends now, the worst first. The first call begins the first interval.
+    /// Compares the backends' failure rates over the interval that ends now, and ejects outliers, the worst first. The
+    /// first call only starts the first interval.
     package mutating func compare(_ tallies: [Tally], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
-        // What came in a time in which nothing failed is left out: it would hide what fails now.
+        // Comparisons only run on failures. Discard an interval that includes a long time without any, because its
+        // successes would hide the current failures.
         let isWhole = nextComparison.map { now - $0 < policy.interval } ?? false
         nextComparison = now + policy.interval
         let parts = tallies.map { tally -> Tally in

@@ -1,20 +1,20 @@
 import Posix
 import TLS
 
-/// How traffic itself showed that a backend is not well.
+/// A backend failure that was observed in real traffic, as opposed to an active health check.
 package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
     case connectRefused
     case connectTimedOut
     case connectFailed(errno: Int32)
-    /// It accepts connections, but none that can be trusted.
+    /// The TCP connection was established, but the TLS handshake or certificate verification failed.
     case notSecured(ServerFault)
     case closedBeforeReply
     case responseTimedOut
     case invalidResponse(HTTPFault)
-    /// A response that says that the backend failed.
+    /// The backend responded with a status that counts as a failure.
     case status(UInt16)
 
-    /// The raw value counts; the name is that of the metrics.
+    /// The kind of a failure, without its details. The raw value indexes the counters, and `name` is the metric label.
     package enum Kind: Int, Hashable, Sendable, CaseIterable {
         case connectRefused, connectTimeout, connectFailed, notSecured, closedWithoutResponse, responseTimeout,
             invalidResponse, status

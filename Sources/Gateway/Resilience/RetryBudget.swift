@@ -1,15 +1,16 @@
 import Posix
 
-/// How many requests of one upstream may be sent a second time: a share of all of them, so that a failing service is not
-/// buried under repetitions, and a few in any case, so that a quiet service is helped too.
+/// Limits the retries to one upstream to a percentage of its requests, so that a retry storm cannot bury a failing
+/// service. A minimum rate is always allowed, so that a service with little traffic gets retries too.
 ///
-/// Counts requests and not those under way: fast failures are never many at one time, and would get round a limit on
-/// those. Two halves of `window` are kept, which together slide with an error of half of it.
+/// The budget counts all recent requests rather than concurrent ones, because fast failures are never many at once and
+/// would evade a concurrency limit. The sliding `window` is approximated by two halves, with an error of up to half its
+/// length.
 package struct RetryBudget: Sendable {
     package struct Settings: Equatable, Sendable {
-        /// Repeated requests in a hundred, 0…100.
+        /// The allowed retries as a percentage of requests, from 0 to 100.
         package var percent: Int
-        /// What is allowed whatever the percentage gives, 0…1000.
+        /// The number of retries per second that are allowed regardless of `percent`, from 0 to 1000.
         package var minimumPerSecond: Int
 
         package init(percent: Int = 20, minimumPerSecond: Int = 10) {
@@ -22,17 +23,17 @@ package struct RetryBudget: Sendable {
     private static let half = window / 2
 
     private var halfBegan: Instant
-    /// Of all times, when the half began.
     private var requestsAtBegin = 0
     private var retries = 0
-    /// In the half before.
+    /// The number of requests in the previous half window.
     private var earlierRequests = 0
     private var earlierRetries = 0
 
-    /// `now`: when requests begin to be counted.
     package init(at now: Instant) { halfBegan = now }
 
-    /// Takes one repetition from the budget, if there is one. `requests` is how many there have ever been.
+    /// Takes one retry from the budget. Returns false if the budget is exhausted.
+    ///
+    /// - Parameter requests: The upstream's cumulative request count.
     package mutating func take(_ settings: Settings, requests: Int, at now: Instant) -> Bool {
         advance(requests, to: now)
         let recent = earlierRequests + max(0, requests - requestsAtBegin)
@@ -45,7 +46,8 @@ package struct RetryBudget: Sendable {
     private mutating func advance(_ requests: Int, to now: Instant) {
         let elapsed = now - halfBegan
         guard elapsed >= RetryBudget.half else { return }
-        // Nobody looked for longer than a half: its requests are taken to have come evenly.
+        // More than half a window may have passed since the last call, so assume that the requests arrived evenly over
+        // that time.
         let since = Double(max(0, requests - requestsAtBegin))
         earlierRequests = Int(since * RetryBudget.half.seconds / elapsed.seconds)
         earlierRetries = elapsed < RetryBudget.window ? retries : 0

@@ -1,21 +1,23 @@
 import Posix
 
-/// When a request goes to another backend although the one before may have seen it, and how many such requests there
-/// may be. Plain memory: workers read it in place.
+/// The settings for retrying a request that a backend may already have seen, including the budget for such retries.
+/// This is plain data that workers read in place.
 package struct RetryPolicy: Equatable, Sendable {
-    /// Responses that are not passed on while another backend may do better. Only of idempotent requests.
+    /// The response statuses after which an idempotent request is retried, if another backend is available.
     package var statuses: StatusSet
-    /// The same of gRPC calls that end before their first message. The operator knows that they may be repeated.
+    /// The gRPC statuses after which a call that ended before its first response message is retried. By listing them,
+    /// the operator declares such calls safe to repeat.
     package var callStatuses: CallStatusSet
-    /// For the head of the response to one attempt, while further ones are left; nil: as long as the upstream's `response`.
+    /// The timeout for the response head of one attempt while retries remain. If nil, the upstream's response timeout
+    /// applies.
     package var tryTimeout: Nanoseconds?
-    /// The longest pause before the second retry; it doubles with each further one, up to `maximumBackoff`.
+    /// The maximum delay before the second retry. It doubles with each further retry, up to `maximumBackoff`.
     package var backoff: Nanoseconds
     package var maximumBackoff: Nanoseconds
     package var budget: RetryBudget.Settings
-    /// After which another backend gets a GET or HEAD too; nil or zero: it waits for the first one.
+    /// The time after which a GET or HEAD is also sent to a second backend. Nil or zero disables hedging.
     package var hedgeDelay: Nanoseconds?
-    /// How long a request waits for a backend when none can be reached; zero: it fails at once.
+    /// How long a request waits when no backend is reachable. With zero, it fails immediately.
     package var waitForBackend: Nanoseconds
 
     package init(
@@ -39,16 +41,16 @@ package struct RetryPolicy: Equatable, Sendable {
 
     package var isHedging: Bool { hedgeDelay ?? .zero > .zero }
 
-    /// The pause before a retry, counted from 1. The first goes to another backend at once; the others wait a random
-    /// part of a growing time, so that requests that failed together do not come back together ("full jitter").
+    /// Returns the delay before a retry, counted from 1. The first retry goes to another backend immediately. Later
+    /// ones use exponential backoff with full jitter, so that requests that failed together do not return together.
     package func pause(before retry: Int, random: inout RandomSource) -> Nanoseconds {
         guard retry > 1, backoff > .zero else { return .zero }
         let bound = min(backoff * (1 << UInt64(min(retry - 2, 20))), maximumBackoff)
         return Nanoseconds(random.next() % (bound.count + 1))
     }
 
-    /// The same before the request goes to a backend again that it has been to: never none, for what made it fail
-    /// lasts a moment.
+    /// Returns the delay before a retry at a backend that the request has already tried. It is never zero, because the
+    /// cause of the failure needs a moment to clear.
     package func pauseAtSameBackend(before retry: Int, random: inout RandomSource) -> Nanoseconds {
         .milliseconds(10) + pause(before: retry + 1, random: &random)
     }

@@ -1,10 +1,10 @@
-/// Statuses from 500 to 599, one bit each.
+/// A bit set of HTTP status codes from 500 to 599.
 package struct StatusSet: Hashable, Sendable, ExpressibleByArrayLiteral {
     package static let range = 500...599
     private var low: UInt64 = 0
     private var high: UInt64 = 0
 
-    /// Every status is within `range`.
+    /// Creates a set from `statuses`, all of which must be within `range`.
     package init(_ statuses: [Int]) {
         for status in statuses {
             precondition(StatusSet.range.contains(status), "a status of a server's error")

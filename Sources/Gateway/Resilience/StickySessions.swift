@@ -1,23 +1,24 @@
 import Posix
 import VirtualIP
 
-/// Keeps a client at its backend by a cookie that names the backend opaquely.
+/// The settings for session affinity, which keeps a client on one backend with a cookie that identifies the backend
+/// opaquely.
 ///
-/// What stands in it is computed from the configuration alone, so that every node reads it alike, after a failover too,
-/// and that nothing has to be remembered.
+/// The cookie's value is derived from the configuration alone, so every node interprets it the same way, even after a
+/// failover, and no session table is needed.
 package struct StickySessions: Equatable, Sendable {
     package enum SameSite: String, Hashable, Sendable, CaseIterable {
         case lax, strict, none
     }
 
     package var cookie: String
-    /// Makes it impossible to find a backend's address by trying addresses.
-    /// Nil: the cluster makes one and keeps it.
+    /// The key of the hash in the cookie, which prevents recovering a backend's address by brute force. If nil, the
+    /// cluster generates and stores one.
     package var secret: String?
-    /// Browsers send the cookie over TLS only.
+    /// Whether the cookie has the Secure attribute, so that browsers send it only over TLS.
     package var isSecure: Bool
     package var sameSite: SameSite
-    /// For which browsers keep the cookie; nil: until they end.
+    /// The cookie's Max-Age, or nil for a session cookie.
     package var maximumAge: Nanoseconds?
 
     package init(
@@ -34,7 +35,7 @@ package struct StickySessions: Equatable, Sendable {
 
     package static let standardCookie = "gwnode-backend"
 
-    /// What stands for a backend in cookies of an upstream.
+    /// Returns the cookie value that identifies `backend` within `upstream`.
     package func token(upstream: String, backend: SocketAddress) -> StickyToken {
         let secret = Array((secret ?? "").utf8)
         let key = NoticeKey(
@@ -43,7 +44,7 @@ package struct StickySessions: Equatable, Sendable {
         return StickyToken(number: SipHash.hash(Array("\(upstream) \(backend)".utf8), key: key))
     }
 
-    /// The field line that sets the cookie. Scripts of the page never see it.
+    /// Returns the Set-Cookie field line for `token`. The cookie is HttpOnly, so scripts on the page cannot read it.
     package func fieldLine(_ token: StickyToken) -> String {
         var line = "Set-Cookie: \(cookie)=\(token); Path=/; HttpOnly; SameSite=\(sameSite.rawValue.capitalizedFirst)"
         if isSecure { line += "; Secure" }

@@ -1,6 +1,6 @@
 import Posix
 
-/// 16 hexadecimal digits in a cookie.
+/// The value of a sticky session cookie: 16 hexadecimal digits that identify a backend.
 package struct StickyToken: Equatable, Sendable, CustomStringConvertible {
     package static let digits = 16
     package var number: UInt64
@@ -9,7 +9,8 @@ package struct StickyToken: Equatable, Sendable, CustomStringConvertible {
 
     package var description: String { String(number, radix: 16, digits: StickyToken.digits) }
 
-    /// Finds the cookie in the value of a Cookie field, RFC 6265 section 4.2. What is not exactly a token is none.
+    /// Finds the named cookie in the value of a Cookie field (RFC 6265 section 4.2). A cookie whose value is not
+    /// exactly a valid token is ignored.
     package init?(cookie name: RawSpan, in field: RawSpan) {
         var position = 0
         while position < field.byteCount {

@@ -1,19 +1,19 @@
 import Posix
 import Synchronization
 
-/// How many requests a node has under way at an upstream with limits, and which wait, for room or for a backend: shared by
-/// its workers.
+/// The concurrency limit and request queue of one upstream, shared by all workers of a node. Requests are queued when
+/// the limit is reached or no backend is reachable.
 ///
-/// A request that ends makes room and calls the first of the line, whichever worker that belongs to. So none overtakes
-/// another, and none waits while there is room.
+/// A request that ends releases its permit and wakes the head of the queue, whichever worker that belongs to. No
+/// request overtakes another, and none waits while there is capacity.
 struct UpstreamGate: ~Copyable {
     private let underWay = Atomic<Int>(0)
     private let line = Mutex(WaitingLine())
-    /// Asked only when no backend can be reached.
+    /// The probing state, which is consulted only while no backend is reachable.
     private let outage = Mutex(Outage())
-    /// As many as are in the line.
+    /// A copy of the queue's length that can be read without the lock.
     private let waitingCount = Atomic<Int>(0)
-    /// Requests that found the line full, and those that left it with the end of their time.
+    /// The number of requests that were rejected because the queue was full.
     let refused = Atomic<UInt64>(0)
     let timedOut = Atomic<UInt64>(0)
 
@@ -22,7 +22,7 @@ struct UpstreamGate: ~Copyable {
     @inline(__always)
     var waiting: Int { waitingCount.load(ordering: .relaxed) }
 
-    /// Takes room for one request; false when there is none.
+    /// Takes a permit for one request. Returns false if the concurrency limit is reached.
     borrowing func enter(_ limits: LoadLimits) -> Bool {
         guard underWay.add(1, ordering: .relaxed).newValue > limits.requests ?? .max else { return true }
         underWay.subtract(1, ordering: .relaxed)
@@ -35,20 +35,21 @@ struct UpstreamGate: ~Copyable {
         underWay.load(ordering: .relaxed) < limits.requests ?? .max
     }
 
-    /// Lets a request wait; nil when too many do.
+    /// Adds a request to the queue. Returns nil if the queue is full.
     borrowing func wait(worker: Int, request: RequestSlot, _ limits: LoadLimits) -> WaitingLine.Waiter? {
         let waiter = withLine { $0.enter(worker: worker, request: request, limit: limits.queue) }
         if waiter == nil { refused.add(1, ordering: .relaxed) }
         return waiter
     }
 
-    /// One that was called found no room.
+    /// Returns a woken request that found no capacity to its original position in the queue.
     borrowing func waitOn(_ waiter: WaitingLine.Waiter) { withLine { $0.goBack(waiter) } }
 
     borrowing func giveUp(_ ticket: UInt64) { _ = withLine { $0.leave(ticket) } }
 
-    /// The next one, if any waits. Whoever made room must ask after that, whoever waits must look for room after that:
-    /// the fences keep both from missing each other.
+    /// Removes and returns the oldest queued request, if any. Callers must dequeue after releasing a permit, and check
+    /// for capacity after enqueueing. The memory fences ensure that at least one side sees the other, so that no wakeup
+    /// is lost.
     borrowing func call() -> WaitingLine.Waiter? {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         return waiting == 0 ? nil : withLine { $0.call() }

@@ -1,9 +1,9 @@
-/// Requests that wait at one node for room at an upstream, or for a backend that can be reached.
+/// A snapshot of the requests that are queued at one node for an upstream's capacity or for a reachable backend.
 package struct UpstreamQueue: Equatable, Sendable {
     package var upstream: String
-    /// At least one.
+    /// The number of queued requests, which is at least one.
     package var waiting: Int
-    /// Because as many are under way as `LoadLimits.requests` says; else because each backend has as many as it may.
+    /// Whether the upstream has reached `LoadLimits.requests`. If not, each backend is at its own limit or unreachable.
     package var isUpstreamFull: Bool
 
     package init(upstream: String, waiting: Int, isUpstreamFull: Bool) {
@@ -12,7 +12,8 @@ package struct UpstreamQueue: Equatable, Sendable {
         self.isUpstreamFull = isUpstreamFull
     }
 
-    /// What they wait for: the option with its value, or the backends.
+    /// Describes why the requests are queued: the limit that was reached and its value, or that no backend is
+    /// reachable.
     func reason(of limits: LoadLimits) -> String {
         if isUpstreamFull, let limit = limits.requests { return "limits.requests (\(limit)) is reached" }
         if let limit = limits.requestsPerBackend {
@@ -23,7 +24,7 @@ package struct UpstreamQueue: Equatable, Sendable {
 }
 
 extension RuntimeRegistry {
-    /// Nil while nothing waits.
+    /// Returns the status of the upstream's queue, or nil if the queue is empty.
     package func queue(of upstream: Upstream) -> UpstreamQueue? {
         guard let gate = gate(of: upstream.name), gate.pointee.waiting > 0 else { return nil }
         return UpstreamQueue(

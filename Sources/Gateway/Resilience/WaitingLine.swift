@@ -1,15 +1,15 @@
-/// The requests of one upstream that wait for room or for a backend, over all workers of a node, in the order in which
-/// they came.
+/// The FIFO queue of requests that wait for one upstream's capacity or for a reachable backend, across all workers of a
+/// node.
 package struct WaitingLine: Sendable {
     package struct Waiter: Equatable, Sendable {
         package var worker: Int
         package var request: RequestSlot
-        /// Different for each wait of a node's upstream, never 0.
+        /// Identifies this wait and its order within the queue. Tickets increase and are never 0.
         package var ticket: UInt64
     }
 
     private var waiters: [Waiter] = []
-    /// The waiters in front of it have left.
+    /// The index of the first waiter that is still queued. Entries before it have been dequeued.
     private var head = 0
     private var lastTicket: UInt64 = 0
 
@@ -17,7 +17,7 @@ package struct WaitingLine: Sendable {
 
     package var count: Int { waiters.count - head }
 
-    /// Nil when `limit` requests wait already.
+    /// Appends a request to the queue. Returns nil if `limit` requests are already queued.
     package mutating func enter(worker: Int, request: RequestSlot, limit: Int) -> Waiter? {
         guard count < limit else { return nil }
         lastTicket += 1
@@ -26,7 +26,7 @@ package struct WaitingLine: Sendable {
         return waiter
     }
 
-    /// Puts one that was called too early back to its place: in front, but for others that came before it.
+    /// Puts a waiter that was woken too early back into its original position, in ticket order.
     package mutating func goBack(_ waiter: Waiter) {
         let place = waiters[head...].firstIndex { $0.ticket > waiter.ticket } ?? waiters.count
         if head > 0, place == head {
@@ -37,12 +37,12 @@ package struct WaitingLine: Sendable {
         }
     }
 
-    /// Calls the next one; it has then left.
+    /// Removes and returns the oldest waiter, or nil if the queue is empty.
     package mutating func call() -> Waiter? {
         guard head < waiters.count else { return nil }
         head += 1
         let waiter = waiters[head - 1]
-        // Each is moved once for each time that it leaves half of the memory behind.
+        // Compact only when more than half of the array has been dequeued, so that the amortized cost is constant.
         if head * 2 > waiters.count {
             waiters.removeFirst(head)
             head = 0
@@ -50,9 +50,9 @@ package struct WaitingLine: Sendable {
         return waiter
     }
 
-    /// One leaves without having been called; false if it was called before.
+    /// Removes a waiter that gives up. Returns false if it has already been dequeued.
     package mutating func leave(_ ticket: UInt64) -> Bool {
-        // Those that leave are mostly the ones that have waited longest.
+        // Search from the front, because the waiters that give up are usually the oldest.
         guard let index = waiters[head...].firstIndex(where: { $0.ticket == ticket }) else { return false }
         waiters.remove(at: index)
         return true

@@ -2,26 +2,28 @@ import Posix
 import Synchronization
 import TLS
 
-/// What all workers of this node know of one backend in common. Lives outside the immutable routing tables, so
-/// that counts and ejections go on when the configuration or a health verdict changes.
+/// The counters and passive health state of one backend, shared by all workers of a node. They live outside the
+/// immutable routing tables, so that counts and ejections survive changes of configuration and health.
 package struct BackendCounters: ~Copyable, Sendable {
-    /// Requests that this node has under way at the backend, tunnels included.
+    /// The number of requests that this node has in flight at the backend, including tunnels.
     package let activeRequests = Atomic<Int>(0)
     package let requests = Atomic<Int>(0)
-    /// Requests that got no response, none in time, an invalid one, or one that says that the backend failed.
+    /// The number of requests that got no response, a late or invalid one, or one whose status indicates a backend
+    /// failure.
     package let failures = Atomic<Int>(0)
-    /// Failures since the last request that did not fail.
     package let failuresInARow = Atomic<Int>(0)
-    /// The same by their kinds.
     private let failureKinds = CaseCounters<PassiveFailure.Kind>()
     package let ejections = Atomic<Int>(0)
     private let avoidedUntil = Atomic<UInt64>(0)
     private let ejectedUntil = Atomic<UInt64>(0)
-    /// Since when nobody gets through to it; zero while somebody does. Otherwise `failuresInARow` is not zero.
+    /// The start of the backend's current outage, or zero while it is reachable. While this is set,
+    /// `consecutiveFailures` is nonzero.
     private let unreachableSince = Atomic<UInt64>(0)
-    /// When health checks or an operator let it take requests again; zero when it did from the beginning.
+    /// The time at which health checks or an operator put the backend back into service, or zero if it has been usable
+    /// from the start.
     private let usableSince = Atomic<UInt64>(0)
-    /// A `PeakEWMA`. Workers may overwrite each other's observations; the next ones make up for that.
+    /// The bit pattern of the latency's `PeakEWMA`. Workers may overwrite each other's samples; later samples make up
+    /// for the loss.
     private let latencyBits = Atomic<UInt64>(0)
     private let latencyAt = Atomic<UInt64>(0)
 
@@ -29,7 +31,8 @@ package struct BackendCounters: ~Copyable, Sendable {
 
     borrowing func noteUsable(since instant: Instant) { usableSince.store(instant.nanoseconds, ordering: .relaxed) }
 
-    /// When it last began to take requests, after an ejection or otherwise.
+    /// Returns the time at which the backend last returned to service, after an ejection or otherwise. Slow start is
+    /// measured from it.
     @inline(__always)
     package borrowing func cameBack() -> Instant {
         let (usable, ejected) = (usableSince.load(ordering: .relaxed), ejectedUntil.load(ordering: .relaxed))
@@ -49,7 +52,7 @@ package struct BackendCounters: ~Copyable, Sendable {
         latencyAt.store(average.observedAt.nanoseconds, ordering: .relaxed)
     }
 
-    /// Counts a failed request. Returns how many there now are in a row.
+    /// Counts a failed request and returns the new number of consecutive failures.
     package borrowing func countFailure(_ failure: PassiveFailure) -> Int {
         failures.add(1, ordering: .relaxed)
         failureKinds[failure.kind].pointee.add(1, ordering: .relaxed)
@@ -60,23 +63,25 @@ package struct BackendCounters: ~Copyable, Sendable {
         failureKinds[kind].pointee.load(ordering: .relaxed)
     }
 
-    /// Whether an answer is news. Mostly it is none, and nothing is written to memory that workers share.
+    /// Whether a success would change the backend's state. Usually it would not, so the caller can skip writing to
+    /// shared memory.
     @inline(__always)
     package borrowing func hasFailed() -> Bool { failuresInARow.load(ordering: .relaxed) != 0 }
 
-    /// A request did not fail whose attempt began at `instant`.
+    /// Records a successful request whose attempt started at `instant`.
     package borrowing func noteSuccess(since instant: Instant) {
         noteReached(since: instant)
         failuresInARow.store(isReachable() ? 0 : 1, ordering: .relaxed)
     }
 
-    /// Nobody gets through to it, whatever the upstream has besides.
+    /// Marks the backend as unreachable, even if its upstream has no other backend.
     package borrowing func noteUnreachable(at now: Instant) {
         if failuresInARow.load(ordering: .relaxed) == 0 { failuresInARow.store(1, ordering: .relaxed) }
         _ = unreachableSince.compareExchange(expected: 0, desired: now.nanoseconds, ordering: .relaxed)
     }
 
-    /// An attempt that began at `instant` was answered. One that began before the outage shows nothing.
+    /// Ends the backend's outage because an attempt that started at `instant` got a response. An attempt from before
+    /// the outage proves nothing and is ignored.
     package borrowing func noteReached(since instant: Instant) {
         if instant.nanoseconds >= unreachableSince.load(ordering: .relaxed) {
             unreachableSince.store(0, ordering: .relaxed)
@@ -85,19 +90,20 @@ package struct BackendCounters: ~Copyable, Sendable {
 
     package borrowing func isReachable() -> Bool { unreachableSince.load(ordering: .relaxed) == 0 }
 
-    /// Zero while it can be reached.
+    /// Returns the start of the backend's current outage, or zero while it is reachable.
     package borrowing func outageBegin() -> Instant { Instant(nanoseconds: unreachableSince.load(ordering: .relaxed)) }
 
-    /// Keeps new requests away from a backend that can not be reached until `instant`, as long as its upstream has
-    /// another one.
+    /// Steers new requests away from an unreachable backend until `instant`, provided that its upstream has another
+    /// backend.
     package borrowing func avoid(until instant: Instant) {
         avoidedUntil.store(instant.nanoseconds, ordering: .relaxed)
     }
 
-    /// An active check has seen the backend answer: it can be reached. That it answers requests well is not shown.
+    /// Stops avoiding the backend because an active health check has reached it. An ejection stays in force, because
+    /// the check does not show that requests succeed.
     package borrowing func readmit() { avoidedUntil.store(0, ordering: .relaxed) }
 
-    /// The same for a backend that answers badly, whatever the active checks say.
+    /// Ejects a backend that fails requests until `instant`, regardless of what the active health checks report.
     package borrowing func eject(until instant: Instant) {
         ejectedUntil.store(instant.nanoseconds, ordering: .relaxed)
         failuresInARow.store(isReachable() ? 0 : 1, ordering: .relaxed)
@@ -110,6 +116,5 @@ package struct BackendCounters: ~Copyable, Sendable {
             || ejectedUntil.load(ordering: .relaxed) > now.nanoseconds
     }
 
-    /// When an ejection ends or ended.
     package borrowing func ejectionEnd() -> Instant { Instant(nanoseconds: ejectedUntil.load(ordering: .relaxed)) }
 }

@@ -2,14 +2,14 @@ import Posix
 import Synchronization
 import TLS
 
-/// The counters of one backend, kept as long as a routing table or a request in flight refers to them.
+/// Owns the counters of one backend. It lives as long as a routing table or a request in flight refers to them.
 package final class BackendRuntime: Sendable {
     package let counters: BackendCountersReference
-    /// For `status`; written rarely.
+    /// The reason why the backend was last avoided, for status reports. It is written rarely.
     private let lastFailure = Mutex<PassiveFailure?>(nil)
     private let lastEjection = Mutex<EjectionCause?>(nil)
     private let failureLines = Mutex(LogPace())
-    /// In the newest routing table.
+    /// The backend's usability in the newest routing table.
     private let standing = Mutex(Standing.out)
 
     init() {
@@ -23,16 +23,16 @@ package final class BackendRuntime: Sendable {
         counters.pointer.deallocate()
     }
 
-    /// How a routing table has it take requests.
+    /// Whether a routing table sends requests to a backend.
     enum Standing {
-        /// Not at all.
         case out
-        /// Its health checks do not reach it, but those of no other backend do either.
+        /// The backend gets requests although health checks cannot reach it, because they reach no other backend
+        /// either.
         case doubted
         case well
     }
 
-    /// A new routing table has it take requests in another way, or in the same.
+    /// Records the backend's usability in a new routing table, and updates the counters if it has changed.
     func note(_ standing: Standing, since now: Instant) {
         let before = self.standing.withLock { known in
             defer { known = standing }
@@ -46,7 +46,7 @@ package final class BackendRuntime: Sendable {
         }
     }
 
-    /// Keeps requests away from the backend for a moment.
+    /// Steers new requests away from the backend until `instant`, and records the reason for status reports.
     package func avoid(until instant: Instant, because reason: PassiveFailure) {
         lastFailure.withLock { $0 = reason }
         counters.pointee.avoid(until: instant)
@@ -57,10 +57,11 @@ package final class BackendRuntime: Sendable {
         counters.pointee.eject(until: instant)
     }
 
-    /// What ends the line that tells of a failure; nil: it gets none.
+    /// Rate-limits the log lines about this backend's failures. Returns the suffix for the next line, or nil if that
+    /// line must be suppressed.
     func nextFailureLine(at now: Instant) -> String? { failureLines.withLock { $0.next(at: now) } }
 
-    /// Why new requests are kept away from it now; nil when they are not.
+    /// Returns the reason why the backend is currently avoided or ejected, or nil if it is neither.
     package func avoidance(at now: Instant) -> BackendAvoidance? {
         let end = counters.pointee.ejectionEnd()
         if end > now, let cause = lastEjection.withLock({ $0 }) { return .ejected(cause, remaining: end - now) }
@@ -69,11 +70,11 @@ package final class BackendRuntime: Sendable {
     }
 }
 
-/// Why a node sends no new requests to a backend that its upstream calls healthy.
+/// The reason why a node steers new requests away from a backend that health checks report as healthy.
 package enum BackendAvoidance: Equatable, Sendable, CustomStringConvertible {
-    /// It could not be reached just now.
+    /// A recent request could not reach the backend.
     case suspected(PassiveFailure)
-    /// It answered badly.
+    /// Outlier detection has ejected the backend for failing requests.
     case ejected(EjectionCause, remaining: Nanoseconds)
 
     package var description: String {
@@ -85,7 +86,7 @@ package enum BackendAvoidance: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// An unretained way to counters which the owner of the `BackendRuntime` keeps alive.
+/// An unretained reference to a backend's counters. The owner of the `BackendRuntime` keeps them alive.
 package struct BackendCountersReference: @unchecked Sendable {
     fileprivate let pointer: UnsafeMutablePointer<BackendCounters>
 

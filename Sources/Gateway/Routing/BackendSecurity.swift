@@ -4,7 +4,8 @@ import TLS
 package enum BackendSecurity: Hashable, Sendable {
     case plain
     case tls(TLSClient)
-    /// This node can not use its files, for this reason: the backends are not reached, least of all without TLS.
+    /// This node cannot load the upstream's TLS files, for the given reason. The backends get no requests; there is no
+    /// fallback to plaintext.
     case unusable(String)
 
     package var client: TLSClient? {
@@ -22,7 +23,8 @@ package enum BackendSecurity: Hashable, Sendable {
     }
 }
 
-/// The same for all upstreams, as the files of this node are. Upstreams of the same settings share what is made of them.
+/// The TLS clients for all upstreams, built from this node's certificate files. Upstreams with equal TLS settings share
+/// one client.
 package struct BackendSecurities: Sendable {
     private let bySettings: [TLSClientSettings: BackendSecurity]
 
@@ -30,7 +32,7 @@ package struct BackendSecurities: Sendable {
 
     package static let none = BackendSecurities([:])
 
-    /// - Parameter name: the backend's, if it has one.
+    /// - Parameter name: The backend's host name, if it has one.
     package func security(of upstream: Upstream, named name: String?) -> BackendSecurity {
         guard let settings = upstream.tls?.naming(name) else { return .plain }
         return bySettings[settings] ?? .unusable("the files of its tls were not read yet")

@@ -1,13 +1,13 @@
 import Posix
 
-/// A `ClientPolicy` as the workers see it: plain memory, owned by the `RoutingTable` that holds it.
+/// The compiled form of a `ClientPolicy` that workers read. The `RoutingTable` that holds it owns its memory.
 struct ClientRules {
     let head: HeadLimits
     let responseHead: HeadLimits
     let bodyBytes: UInt64
     let connectionsPerAddress: Int
     let timeouts: ClientTimeouts
-    /// A client that closes its side may still wait for its answer.
+    /// Whether a client that half-closes its connection still gets its response.
     let mayHalfClose: Bool
     let forwardedField: ForwardedField
     let trustedProxies: UnsafeBufferPointer<IPNetwork>
@@ -34,17 +34,17 @@ struct ClientRules {
         trustedProxies = Self.all
     }
 
-    // They live as long as the process.
+    // These networks match every address. They are never deallocated.
     private nonisolated(unsafe) static let all = copied([
         IPNetwork(IPAddress(v4: 0), prefixLength: 0)!, IPNetwork(IPAddress(high: 0, low: 0), prefixLength: 0)!,
     ])
 
-    /// The same for other nodes, which are believed on whose behalf they ask.
+    /// The rules for peer cache connections: a peer has no connection limit, and its `X-Forwarded-For` is trusted.
     var forNodes: ClientRules { ClientRules(trustingAllIn: self) }
 
     func deallocate() { trustedProxies.deallocate() }
 
-    /// The field in which `peer` is believed, nil when it is no trusted proxy.
+    /// Returns the forwarding field that is trusted from `peer`, or nil if `peer` is not a trusted proxy.
     @inline(__always)
     func trustedField(of peer: IPAddress) -> ForwardedField? {
         if trustedProxies.isEmpty { return nil }

@@ -1,12 +1,13 @@
-/// Finds the route of a request: the most specific host that has a matching path, of its paths the longest, and of the routes
-/// there the first whose conditions hold, those with the most of them first.
+/// Finds the route for a request: the most specific host with a matching path, then its longest path, then the first
+/// route there whose conditions hold. Routes with more conditions are tried first.
 ///
-/// Where a path has a single route without conditions, finding it is all there is to do.
+/// If a path has a single route without conditions, the hash lookup alone decides.
 struct RouteMatcher {
-    /// The routes of one host and path, if there is more to them than a number.
+    /// The candidate routes for one host and path. A list is needed only for several routes, conditions or an exact
+    /// match.
     private struct Choices {
         var choices: UnsafeBufferPointer<Choice>
-        /// What to look at when none of them takes the request: the same host's next shorter path.
+        /// The table value for the same host's next shorter path, which is tried if no candidate matches.
         var parent: Int32
         var parentLength: Int32
     }
@@ -14,9 +15,8 @@ struct RouteMatcher {
     private struct Choice {
         var target: Int32
         var isExact: Bool
-        /// The next choice is just as specific.
+        /// Whether the next candidate in the list is equally specific.
         var tiesWithNext = false
-        /// Nil: none.
         var conditions: UnsafePointer<RouteConditions>?
     }
 
@@ -28,15 +28,17 @@ struct RouteMatcher {
 
     private static let nothing: Int32 = -1
 
-    /// Its values are targets, or places in `choices` from -2 downwards.
+    /// Maps host and path to a route plan index or, for values from -2 downward, to the candidate list at index `-2 -
+    /// value`.
     private let places: PlaceTable
     private let choices: UnsafeBufferPointer<Choices>
     private let hasHosts: Bool
     private let hasRoutesForEveryHost: Bool
-    /// The length of the longest name behind `*.`, which bounds the suffixes of a host that are worth a look-up.
+    /// The length of the longest name after `*.`, which bounds the suffixes of a host that need a lookup.
     private let longestWildcard: Int
 
-    /// Targets are numbers of pairs of a route and one of its paths, in the order of the routes and then of their paths.
+    /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of
+    /// their paths.
     init(_ routes: [Route], in memory: PlanMemory) {
         var found: [PlaceTable.Key: [(rank: Int, choice: Choice)]] = [:]
         found.reserveCapacity(routes.count)
@@ -88,9 +90,10 @@ struct RouteMatcher {
         longestWildcard = routes.lazy.flatMap(\.hosts).map(\.wildcardLength).max() ?? 0
     }
 
-    /// The target of the best route, nil when none takes the request.
-    /// - Parameter isPreferred: decides between equally specific routes. Those of a valid file only tie in a `Reading` that makes
-    ///   their paths equal.
+    /// Returns the plan index of the best matching route, or nil if no route matches.
+    ///
+    /// - Parameter isPreferred: Breaks ties between equally specific routes. In a valid configuration, routes tie only
+    ///   under a `PathInterpretation` that makes their paths equal.
     func target(
         of request: MatchedRequest, _ fields: borrowing FieldTable,
         preferring isPreferred: (Int32) -> Bool = { _ in true }
@@ -115,7 +118,7 @@ struct RouteMatcher {
         return best(.any, host, from: host.byteCount, request, fields, isPreferred)?.target
     }
 
-    /// One for every host counts where its path says more.
+    /// A route for all hosts wins over the host's own route if its path is more specific.
     private static func nearer(_ own: Match, _ common: Match?) -> Int32 {
         guard let common else { return own.target }
         let isLonger = common.length > own.length || common.length == own.length && common.isExact && !own.isExact

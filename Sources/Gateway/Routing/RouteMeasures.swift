@@ -1,20 +1,21 @@
 import Posix
 import Synchronization
 
-/// What was counted of the requests that one route took, since the route came or the node began.
+/// The request statistics of one route, since the route was added or the node started.
 package struct RouteMeasures: Sendable {
-    /// Final responses by the first digit of their status, from 1xx (tunnels) to 5xx; made here or by a backend.
+    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
-    /// Requests that ended without a response, mostly because their client had gone.
+    /// The number of requests that ended without a response, usually because the client disconnected.
     package var abandoned: UInt64 = 0
-    /// From the request's head to the response's last byte, in all but tunnels: how long in all, and how many took less than each
-    /// of `bounds`, and longer.
+    /// The sum of the times from request head to last response byte, excluding tunnels. `durationBuckets` is the
+    /// histogram of those times.
     package var duration = Nanoseconds.zero
     package var durations = [UInt64](repeating: 0, count: RouteMeasures.bounds.count + 1)
 
     package init() {}
 
-    /// Few, as there may be ten thousand routes.
+    /// The upper bounds of the duration histogram's buckets. There are few, because a gateway may have ten thousand
+    /// routes.
     package static let bounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
 
     package var requestCount: UInt64 { responses.reduce(abandoned, &+) }
@@ -27,7 +28,7 @@ package struct RouteMeasures: Sendable {
     }
 }
 
-/// Where one worker counts for one route: two cache lines that only it writes, and that any thread reads.
+/// One worker's counters for one route: two CPU cache lines that only this worker writes and any thread may read.
 struct RouteCells {
     fileprivate static let count = 16
     fileprivate static let offsetOfAbandoned = 5
@@ -36,13 +37,13 @@ struct RouteCells {
 
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// `base` is that of a `RouteRuntime`.
+    /// - Parameter base: The start of the counters that a `RouteRuntime` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { cells = base + worker * RouteCells.count }
 
     fileprivate subscript(index: Int) -> UInt64 { cells[index].load(ordering: .relaxed) }
 
-    /// Counts a request that is over. `status` is 0 when there was no response.
+    /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(status: UInt16, duration: Nanoseconds) {
         switch status / 100 {
@@ -54,7 +55,7 @@ struct RouteCells {
         cells[RouteCells.offsetOfDurations + RouteCells.bucket(of: duration)].increase()
     }
 
-    /// Each bound is four times the one before.
+    /// Returns the histogram bucket for a duration. Each bucket's bound is four times the previous one.
     @inline(__always)
     private static func bucket(of duration: Nanoseconds) -> Int {
         let milliseconds = duration.count / 1_000_000
@@ -62,13 +63,14 @@ struct RouteCells {
     }
 }
 
-/// What lasts of a route over configuration changes: what its workers count.
+/// Owns the per-worker counters of a route, which survive configuration changes.
 final class RouteRuntime: @unchecked Sendable {
-    /// The base for `RouteCells`.
+    /// The start of the counters of all workers, which `RouteCounters` indexes by worker.
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
 
-    /// - Parameter workers: that serve clients. The one that serves other nodes counts behind them, for nobody.
+    /// - Parameter workers: The number of workers that serve clients. The peer cache worker gets an extra block of
+    ///   counters that is never reported.
     init(workers: Int) {
         self.workers = workers
         let count = (workers + 1) * RouteCells.count
@@ -82,7 +84,7 @@ final class RouteRuntime: @unchecked Sendable {
         UnsafeMutableRawPointer(cells).deallocate()
     }
 
-    /// Of all workers.
+    /// The sum of the counters of all workers that serve clients.
     var measures: RouteMeasures {
         var total = RouteMeasures()
         for worker in 0..<workers { total.add(RouteCells(cells, worker: worker)) }

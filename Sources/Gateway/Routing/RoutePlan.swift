@@ -1,10 +1,11 @@
 import Posix
 import Synchronization
 
-/// What a route does, resolved when its table is built: plain memory, as every request reads it.
+/// The compiled policies of one path of a route. Every request reads a plan, so it holds no reference-counted objects.
 ///
-/// A route that only names an upstream has no features, so that its requests pay one test for all policies. The others have each
-/// policy in a place of its own: requests for thousands of routes wait for memory, and so read only what their route has.
+/// A route that only names an upstream has no features, so its requests skip all policies with one test. Each policy is
+/// allocated separately: with thousands of routes CPU cache misses dominate, so a request touches only the policies of
+/// its route.
 struct RoutePlan {
     struct Features: OptionSet {
         let rawValue: UInt32
@@ -20,32 +21,33 @@ struct RoutePlan {
         static let errorPages = Features(rawValue: 1 << 8)
         static let unlogged = Features(rawValue: 1 << 9)
         static let mirror = Features(rawValue: 1 << 10)
-        /// One of the others says something of the request.
+        /// At least one of the route's policies needs `RequestVariables`.
         static let facts = Features(rawValue: 1 << 11)
         static let rateLimits = Features(rawValue: 1 << 12)
         static let access = Features(rawValue: 1 << 13)
         static let compression = Features(rawValue: 1 << 14)
         static let cache = Features(rawValue: 1 << 15)
-        /// See `Route.precedesRedirects`.
+        /// The route is served even on a listener that redirects all other requests; see `Route.precedesRedirects`.
         static let unredirected = Features(rawValue: 1 << 16)
 
-        /// Those that change what goes to a backend, and what comes from there.
+        /// The features that affect the request that is sent to the backend.
         static let requests: Features = [.rewrite, .requestHeaders, .access, .cache]
         static let responses: Features = [
             .rewrite, .responseHeaders, .securityHeaders, .cors, .compression, .cache,
         ]
-        /// Those that have to do with what a backend's answer has in it.
+        /// The features that process the body of the backend's response.
         static let bodies: Features = [.compression, .cache]
     }
 
     private(set) var features: Features
-    /// Where its requests go, within the targets of the table; -1 where the gateway answers. Of a split, the first.
+    /// The index of the route's upstream in `RoutingTable.targets`, or -1 if the gateway responds itself. For a split,
+    /// it is the first upstream.
     private(set) var target: Int32
-    /// The longest body of a request.
+    /// The maximum size of a request body.
     let bodyBytes: UInt64
-    /// The base for `RouteCells`.
+    /// The start of the route's per-worker counters; see `RouteCounters`.
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
-    /// Of the route's path.
+    /// The number of segments in the route's path.
     let segments: Int
 
     private(set) var addresses: UnsafePointer<AddressRules>?
@@ -64,10 +66,11 @@ struct RoutePlan {
     let cache: UnsafePointer<CacheRules>?
 
     /// - Parameters:
-    ///   - path: the one of the route's that leads here.
-    ///   - targets: where the route leads.
-    ///   - limits: all that there are, by name.
-    ///   - providers: all that there are, and the issuers of tokens among them.
+    ///   - path: The path of the route that this plan is for.
+    ///   - targets: The indices of the route's upstreams in `RoutingTable.targets`.
+    ///   - limits: All configured rate limits, by name.
+    ///   - providers: All configured auth providers.
+    ///   - issuers: The JWT issuers, by auth provider name.
     init(
         _ route: Route, path: String, targets: TargetPlan.Targets, clients: ClientRules, runtime: RouteRuntime,
         limits: [String: CountedLimit], providers: [AuthProvider], issuers: [String: TokenIssuer],
@@ -76,7 +79,8 @@ struct RoutePlan {
         let behavior = route.behavior
         var features: Features = behavior.accessLog ? [] : .unlogged
         if route.precedesRedirects { features.insert(.unredirected) }
-        /// Makes what the route has, and notes that.
+        /// Compiles a policy into the arena and sets its feature flag. Returns nil if the route does not use the
+        /// policy.
         func made<Policy>(
             _ feature: Features, if isThere: Bool, needsFacts: (Policy) -> Bool = { _ in false }, _ make: () -> Policy
         ) -> UnsafePointer<Policy>? {
@@ -100,7 +104,7 @@ struct RoutePlan {
             PathRewrite(behavior.rewrite, of: path, in: memory)
         }
         var requestEdits = behavior.requestHeaders
-        // With `auth`, the access rules remove them.
+        // On a route with `auth`, the access rules strip these identity headers instead.
         if behavior.auth.isEmpty { requestEdits.remove += behavior.foreignIdentityHeaders(of: providers) }
         requestHeaders = made(.requestHeaders, if: requestEdits != .none, needsFacts: \.needsFacts) {
             HeaderRules(requestEdits, in: memory)
@@ -129,7 +133,8 @@ struct RoutePlan {
             }
         }
         let own = behavior.rateLimits.compactMap { limits[$0] }
-        // Whatever has to be undone at the end of a request has facts.
+        // A concurrency limit requests variables, because only requests with variables get the cleanup that releases
+        // the limit at their end.
         self.limits = made(.rateLimits, if: !own.isEmpty, needsFacts: \.countsUnderWay) {
             LimitRules(own, route: route.label, in: memory)
         }
@@ -140,20 +145,19 @@ struct RoutePlan {
         segments = PathSegments.count(of: path)
     }
 
-    // For other nodes.
 
     static let refusalToNodes: UInt16 = 421
-    /// It lives as long as the process.
+    /// The response to a peer fetch that this node does not serve. It is never deallocated.
     private nonisolated(unsafe) static let refusal = copied([RouteAnswer.given(refusalToNodes, nil)]).baseAddress
 
-    /// What the route does when another node asks for what its cache may have: it fetches and keeps. Who may ask, and what each
-    /// client gets, is seen to by the node that the clients have asked.
+    /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
+    /// applies access rules and per-client response changes.
     var forNodes: RoutePlan {
         var plan = self
         (plan.addresses, plan.cors, plan.responseHeaders, plan.securityFields) = (nil, nil, nil, nil)
         (plan.mirror, plan.limits) = (nil, nil)
         if cache != nil, access == nil {
-            // With the error pages, as what they replace must not get into the cache.
+            // Error pages stay enabled, because a response that they replace must not enter the cache.
             plan.features.formIntersection([
                 .split, .rewrite, .requestHeaders, .errorPages, .facts, .compression, .cache,
             ])
@@ -167,7 +171,6 @@ struct RoutePlan {
 }
 
 extension RouteAction {
-    /// Nil where it is no split.
     fileprivate var shares: [WeightedUpstream]? {
         switch self {
         case .split(let shares): shares

@@ -1,16 +1,16 @@
-/// Decides which route takes a request, and whether the request has to be refused because a backend could read it as one for a
-/// better protected route. Workers and `gwnode explain` both ask here.
+/// Selects the route for a request, and detects requests that must be refused because a backend could interpret them as
+/// being for a better-protected route. Workers and `gwnode explain` both use it.
 struct Router {
     struct Decision {
-        /// The number of a pair of a route and one of its paths; see `RouteMatcher`.
+        /// The index in `RoutingTable.plans` of the matching route and path.
         var target: Int32
-        /// If there is one, the request is refused.
+        /// An ambiguity in the request's path. If it is set, the request is refused.
         var conflict: ReadingCheck.Conflict?
     }
 
     private let matcher: RouteMatcher
     private let readings: ReadingCheck?
-    /// For each target, whether the gateway responds to its preflights.
+    /// For each route plan, whether the gateway responds to CORS preflights itself.
     private let hasCORS: UnsafeBufferPointer<Bool>
 
     init(_ routes: [Route], rateLimits: [RateLimit], in memory: PlanMemory) {
@@ -19,10 +19,11 @@ struct Router {
         hasCORS = memory.copy(routes.flatMap { repeatElement($0.behavior.cors != nil, count: $0.paths.count) })
     }
 
-    /// Nil when no route takes the request.
+    /// Returns nil if no route matches the request.
+    ///
     /// - Parameters:
-    ///   - source: the message that was parsed into `head` and `fields`.
-    ///   - listener: the hash of its name.
+    ///   - source: The message that was parsed into `head` and `fields`.
+    ///   - listener: The hash of the listener's name.
     func route(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
     ) -> Decision? {
@@ -39,8 +40,9 @@ struct Router {
         return isTaken ? Decision(target: conflict.target) : Decision(target: target, conflict: conflict)
     }
 
-    /// A preflight belongs to the route of the request that it announces, but only if the gateway responds to it there. Any client
-    /// can send one, so it must not reach a backend without meeting the route's conditions itself.
+    /// Matches a CORS preflight as the actual request that will follow it, but only if the gateway responds to
+    /// preflights on that route. Any client can send a preflight, so it must not reach a backend without meeting the
+    /// route's conditions itself.
     @inline(never)
     private func preflightTarget(of request: MatchedRequest, _ fields: borrowing FieldTable) -> Int32? {
         var announced = request

@@ -2,17 +2,18 @@ import Posix
 import Synchronization
 import TLS
 
-/// What a worker needs to send a request on: routes, upstreams and the backends that take requests now.
+/// Everything that a worker needs to route a request: the routes, the upstreams and the backends that currently accept
+/// requests.
 ///
-/// Immutable. The control thread builds a new one when the configuration, an administrative mode or a health
-/// verdict changes; each worker adopts it between two turns of its loop.
+/// A table is immutable. The control thread builds a new one when the configuration, an administrative mode or a health
+/// verdict changes, and each worker adopts it between two turns of its loop.
 package final class RoutingTable: @unchecked Sendable {
-    /// Rises with each table of this process.
+    /// A number that increases with each routing table that this process builds.
     package let generation: UInt64
     package let upstreams: UnsafeBufferPointer<UpstreamTable>
-    /// What routes lead to: the upstreams, and behind them their copies for routes with policies of their own.
+    /// The destinations of routes: all upstreams, followed by copies for routes that override timeouts or retries.
     let targets: UnsafeBufferPointer<UpstreamTable>
-    /// What routes do, one for each path of each route, in the configuration's order.
+    /// One plan for each path of each route, in configuration order.
     let plans: UnsafeBufferPointer<RoutePlan>
     package let upstreamNames: [String]
     let clients: ClientRules
@@ -22,7 +23,7 @@ package final class RoutingTable: @unchecked Sendable {
     /// One past the highest `BackendSlot.runtimeID` in use, for a worker's array of connection pools.
     package let runtimeIDBound: Int
     private let router: Router
-    /// Keeps alive what the slots and upstreams point to.
+    /// Retains the runtimes that the backend slots point to without a reference count.
     private let runtimes: [BackendRuntime]
     private let upstreamRuntimes: [UpstreamRuntime]
     private let securing: [TLSClient]
@@ -30,17 +31,17 @@ package final class RoutingTable: @unchecked Sendable {
     private let limits: [String: CountedLimit]
     let issuers: [String: TokenIssuer]
     private let memory = PlanMemory()
-    /// How many workers it has room for to count.
+    /// The number of workers for which counters are allocated.
     let workers: Int
 
     /// - Parameters:
-    ///   - oldestAdopted: the generation of the oldest table that a worker still uses.
-    ///   - now: when backends that take requests again come back.
-    ///   - securities: what upstreams with TLS are reached with; those without any are not.
-    ///   - doubted: of those that take requests, the ones that the health checks do not reach.
-    ///   - consumers: who may ask for what routes keep for some.
-    ///   - cacheNodes: those that fetch for each other.
-    ///   - isUsable: whether a backend takes requests: its mode and its verdict together.
+    ///   - oldestAdopted: The generation of the oldest table that a worker still uses.
+    ///   - now: The time at which recovered backends return to service.
+    ///   - securityTable: The TLS clients for upstreams. A TLS upstream without an entry is unusable.
+    ///   - lastResortBackends: The usable backends that health checks cannot reach.
+    ///   - consumers: The consumers that can authenticate on protected routes.
+    ///   - cachePeers: The nodes that fetch cached responses from each other.
+    ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
         oldestAdopted: UInt64, now: Instant = .now(), securities: BackendSecurities = .none,
@@ -62,7 +63,7 @@ package final class RoutingTable: @unchecked Sendable {
                 let (runtime, id) = registry.backend(key, generation: generation)
                 runtimes.append(runtime)
                 bound = max(bound, Int(id) + 1)
-                // The first backends of an upstream have nothing to come back to.
+                // The backends of a new upstream count as usable since time zero, so that they skip slow start.
                 let isUsable = isUsable(key) && security.isUsable
                 runtime.note(
                     !isUsable ? .out : doubted.contains(key) ? .doubted : .well,
@@ -131,17 +132,19 @@ package final class RoutingTable: @unchecked Sendable {
         tracing.deallocate()
     }
 
-    /// What lasts of a backend, by its indices in `upstreams` and there. Not for the request path.
+    /// Returns a backend's runtime, given the indices of its upstream and of the backend within it. This is too slow
+    /// for the hot path.
     func runtime(upstream: Int32, backend: Int32) -> BackendRuntime {
         let earlier = upstreams[..<Int(upstream)].reduce(0) { $0 + $1.backends.count }
         return runtimes[earlier + Int(backend)]
     }
 
-    /// What lasts of an upstream, by its index in `upstreams`. Not for the request path.
+    /// Returns the runtime of the upstream at this index in `upstreams`. Do not call this on the hot path.
     func runtime(upstream: Int32) -> UpstreamRuntime { upstreamRuntimes[Int(upstream)] }
 
-    /// The index in `targets` of what leads to an upstream of that name as `former` did in an earlier table, or of the
-    /// upstream itself; nil when there is none. Not for the request path.
+    /// Maps a target of an older routing table to an index in `targets`: the copy of the named upstream with the same
+    /// timeouts and retries, or else the upstream itself. Returns nil if the upstream no longer exists. This is too
+    /// slow for the hot path.
     func target(like former: UpstreamTable, of name: String) -> Int32? {
         guard let upstream = upstreamNames.firstIndex(of: name) else { return nil }
         let same = targets.firstIndex { target in
@@ -151,8 +154,11 @@ package final class RoutingTable: @unchecked Sendable {
         return Int32(same ?? upstream)
     }
 
-    /// Its target is an index in `plans`; nil when no route takes the request. `source` was parsed into `head` and `fields`;
-    /// `listener` is the hash of its name.
+    /// Selects the plan for a request, or returns nil if no route matches.
+    ///
+    /// - Parameters:
+    ///   - source: The message that was parsed into `head` and `fields`.
+    ///   - listener: The hash of the listener's name.
     @inline(__always)
     func route(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
@@ -165,8 +171,8 @@ extension UpstreamTable {
     fileprivate init(
         _ upstream: Upstream, index: Int32, backends: [BackendSlot], runtime: UpstreamRuntime, emptySince: Instant
     ) {
-        // Round robin and random choose among the usable ones, so that their shares stay even when one is down.
-        // Maglev's slots are laid out over all, so that a client comes back to its backend when that recovers.
+        // Round robin and random choose only among usable backends, so that shares stay even when one is down. The
+        // Maglev table includes unusable backends, so that a client returns to its backend when that recovers.
         let usableWeights = backends.map { $0.isUsable && !$0.isBackup ? Int($0.weight) : 0 }
         var slots: [UInt16] = []
         var cumulative: [UInt32] = []

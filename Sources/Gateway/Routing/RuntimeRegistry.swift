@@ -1,16 +1,17 @@
 import Posix
 import Synchronization
 
-/// Owns what outlives a routing table: what is counted of backends, upstreams and routes, by name.
+/// Owns the state that outlives routing tables: the counters of backends, upstreams, routes and rate limits, and the
+/// JWT issuers.
 ///
-/// Workers refer to both without retaining them. A runtime is let go only when no table names it any more, every
-/// worker has adopted a later table, and no request is under way at it; a worker does not touch a backend's
-/// counters after it has ended its last request there.
+/// Workers use this state without retaining it. A runtime is released only when no table refers to it, every worker has
+/// adopted a later table, and it has no request in flight. A worker does not touch a backend's counters after finishing
+/// its last request there.
 package struct RuntimeRegistry: ~Copyable {
     private struct Held<Runtime> {
         let runtime: Runtime
         let id: UInt32
-        /// The newest table that names it.
+        /// The generation of the newest routing table that refers to the runtime.
         var generation: UInt64
     }
 
@@ -24,8 +25,10 @@ package struct RuntimeRegistry: ~Copyable {
     private let firstStep: Int
     let workers: Int
 
-    /// `firstStep` is where round robin begins; a different one on each node keeps the nodes from sending their
-    /// first requests to the same backend. `workers` is how many will count.
+    /// - Parameters:
+    ///   - roundRobinOffset: The position at which round robin starts. A different offset on each node keeps the nodes
+    ///     from sending their first requests to the same backend.
+    ///   - workers: The number of workers that serve clients.
     package init(firstStep: Int, workers: Int) {
         self.firstStep = firstStep
         self.workers = workers
@@ -48,13 +51,13 @@ package struct RuntimeRegistry: ~Copyable {
             upstreams[name]!.generation = generation
             return held.runtime
         }
-        // With the one that serves other nodes.
+        // The peer cache worker needs a block of counters too.
         let runtime = UpstreamRuntime(firstStep: firstStep, workers: workers + 1)
         upstreams[name] = Held(runtime: runtime, id: 0, generation: generation)
         return runtime
     }
 
-    /// - Parameter label: of the route; no two of a table have the same.
+    /// - Parameter label: The route's label, which is unique within a routing table.
     mutating func route(_ label: String, generation: UInt64) -> RouteRuntime {
         let runtime = routes[label]?.runtime ?? RouteRuntime(workers: workers)
         routes[label] = Held(runtime: runtime, id: 0, generation: generation)
@@ -67,7 +70,8 @@ package struct RuntimeRegistry: ~Copyable {
         return tally
     }
 
-    /// Nil for auth providers that are for something else than tokens. One whose settings have changed is another issuer.
+    /// Returns the issuer for a JWT auth provider, or nil for any other kind of provider. A change of settings creates
+    /// a new issuer.
     mutating func issuer(of provider: AuthProvider, generation: UInt64) -> TokenIssuer? {
         guard case .token(let settings) = provider.kind else { return nil }
         let known = issuers[provider.name]?.runtime
@@ -77,28 +81,28 @@ package struct RuntimeRegistry: ~Copyable {
         return present
     }
 
-    /// The runtime of a backend that some table names or named of late.
+    /// Returns the runtime of a backend that is in a current or recent routing table.
     package func runtime(_ key: BackendKey) -> BackendRuntime? { backends[key]?.runtime }
 
-    /// What was counted of an upstream that some table names or named of late.
+    /// Returns the statistics of an upstream that is in a current or recent routing table.
     package func measures(upstream: String) -> UpstreamMeasures? { upstreams[upstream]?.runtime.measures }
 
-    /// What was counted of a route that some table has or had of late.
+    /// Returns the statistics of a route that is in a current or recent routing table.
     package func measures(route label: String) -> RouteMeasures? { routes[label]?.runtime.measures }
 
-    /// Requests that a limit has refused, or would have.
+    /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
     package func refusals(limit name: String) -> UInt64 {
         limits[name]?.runtime.refused.pointee.load(ordering: .relaxed) ?? 0
     }
 
     func gate(of upstream: String) -> UnsafeMutablePointer<UpstreamGate>? { upstreams[upstream]?.runtime.gate }
 
-    /// How traffic showed that the backend fails, while it is avoided for that.
+    /// Returns the reason why a backend is currently avoided or ejected after failed requests, or nil if it is neither.
     package func avoidance(_ key: BackendKey, at now: Instant) -> BackendAvoidance? {
         runtime(key)?.avoidance(at: now)
     }
 
-    /// Lets go of what no table since `oldestAdopted` names and no request uses.
+    /// Releases the runtimes that no routing table since `oldestAdopted` refers to and no request is using.
     mutating func sweep(oldestAdopted: UInt64) {
         for (key, held) in backends where held.generation < oldestAdopted {
             guard held.runtime.counters.pointee.activeRequests.load(ordering: .acquiring) == 0 else { continue }

@@ -1,13 +1,13 @@
 import Posix
 
-/// What workers need for an upstream's sticky sessions: plain memory, owned by the `UpstreamTable` that holds it.
+/// Maps sticky session cookies to the backends of one upstream. The `UpstreamTable` that holds it owns its memory.
 struct StickyTable {
     let cookie: UnsafeBufferPointer<UInt8>
-    /// For each backend, in the upstream's order.
+    /// The cookie value of each backend, in the upstream's order.
     private let tokens: UnsafeBufferPointer<StickyToken>
     private let lines: UnsafeBufferPointer<UnsafeBufferPointer<UInt8>>
 
-    /// Nil while the cluster has not agreed on a secret yet.
+    /// Returns nil until the cluster has agreed on a secret for sticky cookies.
     init?(_ sessions: StickySessions, upstream: String, backends: [BackendSlot]) {
         if sessions.secret == nil { return nil }
         cookie = copied(Array(sessions.cookie.utf8))
@@ -23,7 +23,8 @@ struct StickyTable {
         lines.deallocate()
     }
 
-    /// The backend that the request's cookie names; -1 when it names none, or none that there still is.
+    /// Returns the index of the backend that the request's sticky cookie names, or -1 if there is no such cookie or the
+    /// backend is gone.
     func backend(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> Int32 {
@@ -39,7 +40,7 @@ struct StickyTable {
         return -1
     }
 
-    /// The field line that sets the cookie of a backend.
+    /// Returns the `Set-Cookie` field line that binds a client to the backend.
     @inline(__always)
     func line(_ backend: Int32) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(lines[Int(backend)]) }
 

@@ -1,24 +1,26 @@
-/// Where the routes of a configuration lead: to upstreams, or to copies of some with a policy of the route's.
+/// Assigns each route its indices in `RoutingTable.targets`. A target is an upstream, or a copy of one with a route's
+/// own timeouts and retries.
 struct TargetPlan {
     struct Copy: Hashable {
-        /// The place of the upstream.
+        /// The index of the upstream in the configuration.
         let upstream: Int32
         let policy: RoutePolicy
     }
 
-    /// Of one route.
+    /// The indices in `RoutingTable.targets` that one route uses.
     struct Targets {
-        /// Of the upstreams that answer its requests, in its order.
+        /// The targets that serve the route's requests, in the order in which the route lists its upstreams.
         var upstreams: [Int32]
-        /// -1 without one.
+        /// The target that receives mirrored requests, or -1 if the route has no mirror.
         var mirror: Int32
-        /// Of who decides on its requests; -1 without one.
+        /// The target of the forward-auth server, or -1 if the route has none.
         var forward: Int32 = -1
     }
 
-    /// They come behind all upstreams. Routes with the same policy share one.
+    /// The upstream copies, whose target indices follow those of all upstreams. Routes with the same upstream and
+    /// policy share one.
     private(set) var copies: [Copy] = []
-    /// Of each route, in the configuration's order.
+    /// The targets of each route, in configuration order.
     private(set) var targets: [Targets] = []
     private let upstreams: [String: Int32]
     private var places: [Copy: Int32] = [:]

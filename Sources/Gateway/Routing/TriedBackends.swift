@@ -1,6 +1,6 @@
-/// The backends, as indices within their upstream, that one request has been sent to of late.
+/// The backends that one request has most recently been sent to, as indices within their upstream.
 package struct TriedBackends: Sendable {
-    /// The oldest is forgotten for one more.
+    /// The number of backends that are remembered. Inserting another one evicts the oldest.
     package static let capacity = 16
     private var indices = SIMD16<Int16>(repeating: -1)
     private var next = 0

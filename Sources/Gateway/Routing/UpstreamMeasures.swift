@@ -1,35 +1,39 @@
 import Posix
 import Synchronization
 
-/// What was counted of the requests that were routed to one upstream, since the upstream came or the node began.
+/// The request statistics of one upstream, since the upstream was added or the node started.
 package struct UpstreamMeasures: Equatable, Sendable {
-    /// Final responses by the first digit of their status, from 1xx (tunnels) to 5xx; made here or by a backend.
+    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
     package var responses: [UInt64] = [0, 0, 0, 0, 0]
-    /// Attempts at a further backend.
+    /// The number of attempts that were made after a request's first attempt.
     package var retries: UInt64 = 0
-    /// Requests that were not repeated because the budget for that was spent.
+    /// The number of requests that were not retried because the retry budget was exhausted.
     package var retriesRefused: UInt64 = 0
-    /// Requests that a second backend got too, and those whose answer came from that.
+    /// The number of requests that were also sent to a second backend. `hedgesWon` counts those where the second
+    /// backend's response was used.
     package var hedges: UInt64 = 0
     package var hedgesWon: UInt64 = 0
-    /// Requests that wait for room now, that were refused because too many did, and that waited in vain.
+    /// The number of requests that are currently waiting in the upstream's queue. `refused` counts those that found the
+    /// queue full.
     package var waiting = 0
     package var refused: UInt64 = 0
     package var waitedTooLong: UInt64 = 0
-    /// Requests that ended without a response, mostly because their client had gone.
+    /// The number of requests that ended without a response, usually because the client disconnected.
     package var abandoned: UInt64 = 0
-    /// Bytes from and to clients, heads and framing included, counted when their request ends.
+    /// The number of bytes received from clients, including heads and framing. Bytes are counted when their request
+    /// ends.
     package var bytesReceived: UInt64 = 0
     package var bytesSent: UInt64 = 0
-    /// From the request's head to the response's last byte; of all responses but tunnels, and of what waited for a backend
-    /// in vain. What the gateway answers at once says nothing of the backends.
+    /// The times from request head to last response byte, including requests that waited for a backend in vain. Tunnels
+    /// are excluded, as are immediate local responses, which say nothing about the backends.
     package var durations = LatencyHistogram()
-    /// Requests that got no complete response of a backend, by the raw value of the reason.
+    /// The number of requests that got no complete response from a backend, indexed by the raw value of the
+    /// `FailureReason`.
     package var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
 
     package init() {}
 
-    /// Final responses of any status.
+    /// The total number of final responses of any status.
     package var responseCount: UInt64 { responses.reduce(0, &+) }
 
     package mutating func add(_ other: UpstreamMeasures) {
@@ -49,9 +53,9 @@ package struct UpstreamMeasures: Equatable, Sendable {
     }
 }
 
-/// Where one worker counts for one upstream: only that worker writes, any thread reads.
+/// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
 struct UpstreamCells {
-    /// Whole cache lines, so that no two workers write to the same one.
+    /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
     static let count = (offsetOfFailures + FailureReason.allCases.count + 7) & ~7
     private static let offsetOfRetries = 5
     private static let offsetOfAbandoned = 6
@@ -64,7 +68,7 @@ struct UpstreamCells {
 
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
-    /// `base` is that of a `UpstreamRuntime`.
+    /// - Parameter base: The start of the counters that an `UpstreamRuntime` owns.
     @inline(__always)
     init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
         cells = base + worker * UpstreamCells.count
@@ -77,7 +81,7 @@ struct UpstreamCells {
 
     func countHedgeWon() { cells[UpstreamCells.offsetOfHedgesWon].increase() }
 
-    /// Counts a request that is over. `status` is 0 when there was no response.
+    /// Counts a finished request. `status` is 0 if there was no response.
     @inline(__always)
     func count(
         status: UInt16, _ failure: FailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
@@ -95,7 +99,6 @@ struct UpstreamCells {
         }
     }
 
-    /// Requests that are over.
     var requests: Int {
         let finished = (0..<5).reduce(cells[UpstreamCells.offsetOfAbandoned].load(ordering: .relaxed)) {
             $0 &+ cells[$1].load(ordering: .relaxed)

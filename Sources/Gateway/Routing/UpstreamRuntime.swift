@@ -1,21 +1,22 @@
 import Posix
 import Synchronization
 
-/// What lasts of an upstream over configuration changes: where its round robin stands, what its workers count, and what
-/// they decide together where requests fail.
+/// The state of an upstream that survives configuration changes: the round-robin position, the workers' counters, the
+/// retry budget, outlier detection and the queue.
 final class UpstreamRuntime: @unchecked Sendable {
-    /// Shared by all workers.
+    /// The round-robin position, shared by all workers.
     let cursor: UnsafeMutablePointer<Atomic<Int>>
-    /// The base for `UpstreamCells`.
+    /// The start of the counters of all workers, which `UpstreamCounters` indexes by worker.
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
     private let workers: Int
-    /// Both are asked only when a request failed.
+    /// The retry budget and the outlier detector are locked only when a request fails.
     private let budget = Mutex(RetryBudget(at: .now()))
     private let outliers = Mutex(OutlierDetector())
     private let retriesRefused = Atomic<UInt64>(0)
-    /// When it last had a backend.
+    /// The time since which the upstream has had no backend. It is the distant future while it has one, and zero if it
+    /// has never had or expected any.
     private let inhabited = Mutex(Instant.zero)
-    /// For upstreams with limits, and for those that can not be reached.
+    /// Queues requests while the upstream is at its limits or unreachable.
     let gate: UnsafeMutablePointer<UpstreamGate>
 
     init(firstStep: Int, workers: Int) {
@@ -39,7 +40,8 @@ final class UpstreamRuntime: @unchecked Sendable {
         UnsafeMutableRawPointer(cells).deallocate()
     }
 
-    /// A new routing table has so many backends. Returns when there last was one, or when the first were expected.
+    /// Records the number of backends in a new routing table. If there are none, returns the time at which the last one
+    /// was removed or the first ones were expected.
     func noteBackends(_ count: Int, areExpected: Bool, at now: Instant) -> Instant {
         inhabited.withLock { last in
             if count > 0 {
@@ -51,7 +53,7 @@ final class UpstreamRuntime: @unchecked Sendable {
         }
     }
 
-    /// Of all workers.
+    /// The sum of the counters of all workers.
     var measures: UpstreamMeasures {
         var total = UpstreamMeasures()
         for worker in 0..<workers { total.add(UpstreamCells(cells, worker: worker).snapshot) }
@@ -62,7 +64,9 @@ final class UpstreamRuntime: @unchecked Sendable {
         return total
     }
 
-    /// Whether one more request may be repeated. `active`: those under way.
+    /// Takes one retry from the retry budget. Returns false if the budget is exhausted.
+    ///
+    /// - Parameter active: The number of requests in flight at the upstream.
     func takeRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
         let finished = (0..<workers).reduce(0) { $0 + UpstreamCells(cells, worker: $1).requests }
         let isTaken = budget.withLock { $0.take(settings, requests: finished + active, at: now) }
@@ -70,7 +74,8 @@ final class UpstreamRuntime: @unchecked Sendable {
         return isTaken
     }
 
-    /// The ejections that follow from a failed request, `inARow` of its backend. `tallies` is asked now and then.
+    /// Reports a failed request to the outlier detector and returns the resulting ejections. `backendStats` is called
+    /// only when a comparison of failure rates is due.
     func ejections(
         after failure: PassiveFailure, of backend: UInt32, inARow count: Int, among backends: Int,
         _ policy: EjectionPolicy, at now: Instant, tallies: () -> [OutlierDetector.Tally]

@@ -1,24 +1,27 @@
 import Posix
 import Synchronization
 
-/// What is left for a request when no backend takes it in its turn.
+/// The option that remains for a request when the load balancer finds no available backend.
 package enum Remainder: Equatable, Sendable {
-    /// A backend that failed of late, and can be reached.
+    /// The backend at this index is being avoided after a recent failure, but it is reachable and can be used.
     case suspected(Int32)
-    /// Those that could take it have no room.
+    /// All reachable backends that the request has not tried are at their concurrency limit.
     case full
-    /// It has been to each that can be reached.
+    /// The request has already tried every reachable backend.
     case tried
-    /// Nobody gets through to any.
+    /// The upstream has no backends, or all of its usable ones are unreachable.
     case unreachable(since: Instant)
-    /// None takes requests.
+    /// Every backend is disabled or unhealthy.
     case nothing
 }
 
-/// Choosing a backend. Nothing here allocates, and what workers share is only read, but for the cursor.
+/// Load balancing. `pick` does not allocate, and the round-robin cursor is the only shared state that it writes.
 extension UpstreamTable {
-    /// A backend for the next request, or nil when none takes it in its turn; `remainder` then says what is left.
-    /// `preferred`, if not negative, is taken when it can be, whatever the algorithm; `clientHash` decides under `ip-hash`.
+    /// Chooses a backend for a request. Returns nil if none is available; `fallback` then gives the remaining option.
+    ///
+    /// - Parameters:
+    ///   - preferred: The sticky session's backend, or -1. It overrides the algorithm if it is usable.
+    ///   - clientHash: The hash that selects the backend under `ip-hash`.
     package func pick(
         preferred: Int32 = -1, clientHash: UInt64, random: inout RandomSource, tried: TriedBackends, now: Instant
     ) -> Int32? {
@@ -38,13 +41,13 @@ extension UpstreamTable {
         return standIn(from: Int(start % UInt64(backends.count)), tried, now)
     }
 
-    /// When no primary backend takes the request in its turn: one that is still warming up or was missed by chance, else
-    /// a backup.
+    /// Scans for a backend when the algorithm has found none: a primary that is in slow start or was missed by chance,
+    /// or else a backup.
     private func standIn(from start: Int, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         primary(from: start) { isOpen($0, tried, now) }
     }
 
-    /// One for which `takes` holds, backups only when no other does.
+    /// Returns a backend that satisfies `predicate`, choosing a backup only if no primary does.
     private func primary(from start: Int, where takes: (Int32) -> Bool) -> Int32? {
         first(from: start) { !backends[Int($0)].isBackup && takes($0) }
             ?? first(from: start) { backends[Int($0)].isBackup && takes($0) }
@@ -59,7 +62,6 @@ extension UpstreamTable {
         return nil
     }
 
-    // Conditions.
 
     @inline(__always)
     private func isUsable(_ index: Int32, _ tried: TriedBackends) -> Bool {
@@ -77,7 +79,8 @@ extension UpstreamTable {
         isUsable(index, tried) && !backends[Int(index)].counters.pointee.isPassedOver(at: now)
     }
 
-    /// Whether it takes a request in its turn.
+    /// Whether the algorithm may choose this backend: it is an available primary and, during slow start, wins its
+    /// random draw.
     @inline(__always)
     private func takes(_ index: Int32, _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Bool {
         let slot = backends[Int(index)]
@@ -87,19 +90,18 @@ extension UpstreamTable {
         return start == .zero || SlowStart.takes(after: now - start, of: slowStart, &random)
     }
 
-    /// Whether the clients of a backend stay with it: with another one they would lose their sessions. That it failed one
-    /// request, or has no room for one, is no reason.
+    /// Whether sticky clients stay with this backend, since moving would lose their sessions. One failed request or a
+    /// full backend is not enough to move them.
     @inline(__always)
     func isHome(_ index: Int32, _ now: Instant) -> Bool {
         let slot = backends[Int(index)]
         return slot.isUsable && slot.counters.pointee.isReachable() && slot.counters.pointee.ejectionEnd() <= now
     }
 
-    // Algorithms.
 
     private func nextInPeriod(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         guard slots.count > 0 else { return nil }
-        // A backend appears at least once a period, so one period of steps sees every backend.
+        // Every usable primary appears at least once per period, so one period of steps visits them all.
         for _ in 0..<slots.count {
             let step = UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue)
             let choice = Int32(slots[Int(step % UInt(slots.count))])
@@ -123,7 +125,8 @@ extension UpstreamTable {
         return nil
     }
 
-    /// The backend with the fewest requests under way for its weight; ties go round.
+    /// Returns the backend with the fewest requests in flight relative to its weight. Ties are broken in round-robin
+    /// order.
     private func leastLoaded(_ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         let count = backends.count
         var index = Int(UInt(bitPattern: cursor.pointee.add(1, ordering: .relaxed).oldValue) % UInt(count))
@@ -136,7 +139,7 @@ extension UpstreamTable {
             guard takes(candidate, &random, tried, now) else { continue }
             let slot = backends[Int(candidate)]
             let load = slot.counters.pointee.activeRequests.load(ordering: .relaxed) + 1
-            // load / weight < bestLoad / bestWeight, without the division.
+            // This compares load / weight < bestLoad / bestWeight without dividing.
             if best == nil || load * bestWeight < bestLoad * Int(slot.weight) {
                 best = candidate
                 bestLoad = load
@@ -146,8 +149,8 @@ extension UpstreamTable {
         return best
     }
 
-    /// Of two that are drawn the one that costs less: nearly as even as the best of all, without looking at all, and
-    /// without every worker sending to the same one at a time (Mitzenmacher, "The power of two choices", 2001).
+    /// Returns the cheaper of two random backends (Mitzenmacher, "The power of two choices", 2001). This balances
+    /// almost as well as a full scan, and it keeps workers from all choosing the same backend at once.
     @inline(__always)
     private func betterOfTwo(
         _ random: inout RandomSource, _ tried: TriedBackends, _ now: Instant, cost: (BackendSlot) -> Double
@@ -178,12 +181,12 @@ extension UpstreamTable {
         return slot.counters.pointee.latency().cost(active: active, at: now) / Double(slot.weight)
     }
 
-    /// The client's own slot; when its backend takes nothing, slots that further hashes of the client name. So
-    /// only the clients of a lost backend move, and they come back to it.
+    /// Looks up the client's backend in the Maglev table, and rehashes if that backend is unavailable. Only the clients
+    /// of a lost backend move, and they return when it recovers.
     private func hashed(_ clientHash: UInt64, _ tried: TriedBackends, _ now: Instant) -> Int32? {
         guard slots.count > 0 else { return nil }
         var hash = clientHash
-        // The same draws each time, so that a client does not change to and fro while its backend warms up.
+        // Seed the draws with the client's hash, so that a client does not flap while its backend is in slow start.
         var own = RandomSource(seed: clientHash)
         for _ in 0..<UpstreamTable.draws {
             let choice = Int32(slots[Int(hash % UInt64(slots.count))])
@@ -193,13 +196,13 @@ extension UpstreamTable {
         return nil
     }
 
-    /// Random draws or rehashes before the backends are searched one by one.
+    /// The number of random draws or rehashes before the backends are scanned linearly.
     private static let draws = 8
 
-    // Questions of requests that fail or wait; not for the path of every request.
 
-    /// What is left for a request that `pick` finds no backend for. Backends that are passed over are used then: that is a
-    /// suspicion, good for choosing among several, and never a reason to refuse service.
+    /// Returns the remaining option for a request for which `pick` found no backend. Avoided backends are used here: a
+    /// suspicion helps to choose among backends, but is never a reason to refuse service. This is too slow to call for
+    /// every request.
     package func remainder(from start: UInt64, tried: TriedBackends) -> Remainder {
         if backends.isEmpty { return .unreachable(since: emptySince) }
         let start = Int(start % UInt64(backends.count))
@@ -210,14 +213,15 @@ extension UpstreamTable {
         return outageBegin.map { .unreachable(since: $0) } ?? .nothing
     }
 
-    /// One that nobody gets through to, to try it.
+    /// Returns a usable, untried backend regardless of its reachability, so that a request can probe it during an
+    /// outage.
     func unreachable(from start: UInt64, tried: TriedBackends) -> Int32? {
         if backends.isEmpty { return nil }
         return primary(from: Int(start % UInt64(backends.count))) { isUsable($0, tried) }
     }
 
-    /// Since when nobody gets through to any backend that takes requests; nil while somebody does, and when those that
-    /// there are take none.
+    /// The time since which all usable backends have been unreachable. It is nil if one is reachable, or if there are
+    /// backends but none is usable.
     package var outageBegin: Instant? {
         if backends.isEmpty { return emptySince }
         var begin: Instant?
@@ -230,12 +234,12 @@ extension UpstreamTable {
 
     private func isReachable(_ index: Int32) -> Bool { backends[Int(index)].counters.pointee.isReachable() }
 
-    /// Whether a request that was sent to `backend` last has another one that takes requests.
+    /// Whether a request whose last attempt went to `backend` has another untried backend available.
     func hasAlternative(to backend: Int32, _ tried: TriedBackends, _ now: Instant) -> Bool {
         backends.indices.contains { Int32($0) != backend && isOpen(Int32($0), tried, now) }
     }
 
-    /// Whether a backend that can be reached and was not tried yet has room.
+    /// Whether any reachable backend that the request has not tried is below its concurrency limit.
     func hasRoom(_ tried: TriedBackends) -> Bool {
         backends.indices.contains { isUsable(Int32($0), tried) && isReachable(Int32($0)) }
     }

@@ -2,40 +2,42 @@ import Posix
 import Synchronization
 import TLS
 
-/// One upstream as the workers see it: its backends, which of them take requests, and how to choose. Routes with a policy
-/// of their own have a copy that differs in that.
+/// One upstream as the workers see it: its backends, their usability and the load-balancing state. A route that
+/// overrides timeouts or retries gets its own copy.
 ///
-/// Plain memory behind unsafe pointers, owned by the `RoutingTable` that holds it: choosing costs no retain, no
-/// exclusivity check and no allocation.
+/// The `RoutingTable` that holds it owns the memory behind the unsafe pointers, so choosing a backend needs no retain,
+/// exclusivity check or allocation.
 package struct UpstreamTable {
-    /// Its place among the upstreams.
+    /// The upstream's index in `RoutingTable.upstreams`.
     let index: Int32
     package private(set) var timeouts: UpstreamTimeouts
-    /// How backends are told whose connection it is; nil: they are not, and connections are shared.
+    /// The version of the PROXY header to send to backends. If it is nil, none is sent and connections are shared
+    /// between clients.
     let introduces: ProxyHeaderVersion?
-    /// Backends tried after the first.
+    /// The maximum number of attempts after the first one.
     package private(set) var retries: Int
     private(set) var retry: RetryPolicy
-    /// Zero: a backend that comes back gets its whole share at once.
+    /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
     let slowStart: Nanoseconds
     let sticky: StickyTable?
     let ejection: EjectionPolicy
     let limits: LoadLimits
-    /// Of `limits`; a very large number where there is none.
+    /// The per-backend concurrency limit from `limits`, or `Int.max` if there is none.
     let roomPerBackend: Int
-    /// Shared by all workers; asked only where there are limits.
+    /// The upstream's request queue, shared by all workers. It is used only if the upstream has limits or is
+    /// unreachable.
     let gate: UnsafeMutablePointer<UpstreamGate>
     package let algorithm: BalancingAlgorithm
     package let backends: UnsafeBufferPointer<BackendSlot>
-    /// When the last backend went, if there is none; zero if there never was any.
+    /// If the upstream has no backends, the time at which the last one was removed, or zero if it never had any.
     let emptySince: Instant
-    /// Round robin's period, or Maglev's slots; empty for the other algorithms.
+    /// The backend indices of one round-robin period or of the Maglev table. It is empty for the other algorithms.
     let slots: UnsafeBufferPointer<UInt16>
-    /// Cumulative weights for `random`, otherwise empty.
+    /// The running totals of the backends' weights for the `random` algorithm. It is empty for the other algorithms.
     let cumulativeWeights: UnsafeBufferPointer<UInt32>
-    /// Where round robin stands; shared by all workers and kept over configuration changes.
+    /// The round-robin position, which all workers share and which survives configuration changes.
     let cursor: UnsafeMutablePointer<Atomic<Int>>
-    /// The base for `UpstreamCells`.
+    /// The start of the upstream's per-worker counters; see `UpstreamCounters`.
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
     func overridden(by route: RoutePolicy) -> UpstreamTable {
@@ -46,13 +48,15 @@ package struct UpstreamTable {
         return table
     }
 
-    /// How many backends take requests and can be reached.
+    /// The number of backends that are both usable and reachable.
     package var usableCount: Int { backends.count { $0.isUsable && $0.counters.pointee.isReachable() } }
 
-    /// Requests that this node has under way at the backends. Not for the request path.
+    /// The number of requests that this node has in flight at the upstream's backends. This is too slow for the hot
+    /// path.
     var activeRequests: Int { backends.reduce(0) { $0 + $1.counters.pointee.activeRequests.load(ordering: .relaxed) } }
 
-    /// What was counted of the backends. Not for the request path.
+    /// Each backend's request and failure counts, for outlier detection. This allocates, so do not use it on the hot
+    /// path.
     var tallies: [OutlierDetector.Tally] {
         backends.map { backend in
             OutlierDetector.Tally(
@@ -65,16 +69,17 @@ package struct UpstreamTable {
 /// One backend within an `UpstreamTable`.
 package struct BackendSlot {
     package let address: SocketAddress
-    /// At least 1 when `isUsable`.
+    /// The backend's load-balancing weight, which is at least 1 if `isUsable` is true.
     package let weight: Int32
-    /// Enabled by the operator, and not down by its health checks unless all are.
+    /// Whether the operator has enabled the backend and health checks have not marked it down, unless they have marked
+    /// all backends down.
     package let isUsable: Bool
-    /// Takes requests only when no other one does.
+    /// Whether the backend gets requests only when no primary backend is available.
     package let isBackup: Bool
     package let counters: BackendCountersReference
-    /// How connections to it are secured; nil: they are plain. The routing table keeps it alive.
+    /// The TLS client for connections to the backend, or nil for plaintext. The routing table keeps it alive.
     package let security: Unmanaged<TLSClient>?
     let version: BackendVersion
-    /// Identifies the backend over table changes, for the upstream connection pool.
+    /// Identifies the backend across routing tables, as the index of its connection pool.
     package let runtimeID: UInt32
 }

@@ -1,12 +1,11 @@
 import Posix
 
-/// What the cluster's nodes together see of one upstream.
+/// The load on one upstream, aggregated over all nodes.
 package struct ScalingLoad: Sendable {
-    /// Requests under way.
     package var activeRequests: Int
-    /// The time within which nine of ten responses came in the last second; nil when there were none.
+    /// The 90th percentile of the response time in the last second, or nil if there were no responses.
     package var latency: Nanoseconds?
-    /// Backends that take requests.
+    /// The number of backends that can receive requests.
     package var backends: Int
 
     package init(activeRequests: Int, latency: Nanoseconds?, backends: Int) {
@@ -16,14 +15,14 @@ package struct ScalingLoad: Sendable {
     }
 }
 
-/// Decides how many backends one upstream asks for. Pure: it sees the load a few times a second and the clock.
+/// Decides how many backends an upstream needs. It does no I/O, and gets the load and the time a few times a second.
 ///
-/// Up when the load asked for more all the time for `rise`, and then for the least of it; down when it asked for fewer
-/// all the time for `fall`, and then for the most of it. So neither a peak nor a gap shorter than those changes anything,
-/// and a load that swings asks for what its peaks need. A judge that has just begun, at a new leader, has seen nothing
-/// yet and takes its time anew.
+/// It scales up when demand has stayed above the current count for all of `scaleUpWindow`, to the lowest demand in that
+/// window. It scales down when demand has stayed below the count for all of `scaleDownWindow`, to the highest demand in
+/// that window. Shorter spikes and dips therefore change nothing, and an oscillating load gets enough backends for its
+/// peaks. A new evaluator, as on a new leader, has no history and waits for a full window.
 package struct ScalingJudge: Sendable {
-    /// Around the target in which latency changes nothing.
+    /// The relative deviation from the latency target that causes no scaling.
     private static let tolerance = 0.1
 
     private let policy: ScalingPolicy
@@ -38,13 +37,15 @@ package struct ScalingJudge: Sendable {
         least = SlidingExtreme(span: policy.rise, isBetter: <)
         most = SlidingExtreme(span: policy.fall, isBetter: >)
         begin = now
-        // Whoever led before may have decided a moment ago.
+        // The previous leader may have decided a moment ago, so start with a cooldown.
         lastChange = desired == nil ? .zero : now
         known = desired
     }
 
-    /// - Parameter desired: what the cluster has agreed on; nil before the first decision.
-    /// - Returns: another number to agree on, nil when all is well.
+    /// Records a load observation and decides whether to scale.
+    ///
+    /// - Parameter desired: The backend count that the cluster has agreed on, or nil before the first decision.
+    /// - Returns: The new backend count to propose, or nil if no change is needed.
     package mutating func observe(_ load: ScalingLoad, desired: Int?, at now: Instant) -> Int? {
         if desired != known {
             known = desired
@@ -60,7 +61,8 @@ package struct ScalingJudge: Sendable {
         return nil
     }
 
-    /// What this load alone would ask for, within the bounds.
+    /// Returns the number of backends that this observation alone calls for, clamped to the policy's minimum and
+    /// maximum.
     private func wanted(for load: ScalingLoad, present: Int) -> Int {
         let wanted: Int
         switch policy.target {
@@ -70,7 +72,8 @@ package struct ScalingJudge: Sendable {
         return min(max(wanted, policy.minimum), policy.maximum)
     }
 
-    /// In proportion to what served the load, and not beyond twice of it at once: latency does not rise evenly.
+    /// Scales the number of backends that served the load by the ratio of observed to target latency. The ratio is
+    /// capped at 2 because latency does not grow linearly with load.
     private func byLatency(_ load: ScalingLoad, _ target: Nanoseconds, present: Int) -> Int {
         guard let latency = load.latency else { return policy.minimum }
         let ratio = min(Double(latency.count) / Double(target.count), 2)
@@ -79,7 +82,8 @@ package struct ScalingJudge: Sendable {
     }
 }
 
-/// The least or the greatest of the numbers of the last `span`. It keeps no more entries than there are different numbers.
+/// Tracks the minimum or maximum of the values in a sliding time window. It stores at most one entry per distinct
+/// value.
 struct SlidingExtreme: Sendable {
     private struct Entry: Equatable {
         let at: Instant
@@ -88,7 +92,7 @@ struct SlidingExtreme: Sendable {
 
     private let span: Nanoseconds
     private let sign: Int
-    /// From the oldest, which is the extreme, to the newest; each is passed by none after it.
+    /// A monotonic queue, oldest first. Each entry is more extreme than all later ones, so the first is the extremum.
     private var entries: [Entry] = []
 
     init(span: Nanoseconds, isBetter: (Int, Int) -> Bool) {
@@ -102,6 +106,6 @@ struct SlidingExtreme: Sendable {
         entries.append(Entry(at: now, value: value))
     }
 
-    /// After the first `add`.
+    /// The minimum or maximum in the window. `add` must have been called at least once.
     var extreme: Int { entries[0].value }
 }

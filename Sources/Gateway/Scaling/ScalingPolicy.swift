@@ -1,25 +1,24 @@
 import Posix
 
-/// When an upstream asks for more backends, or for fewer.
 package struct ScalingPolicy: Equatable, Sendable {
-    /// How much one backend shall bear.
+    /// The load level that autoscaling aims for.
     package enum Target: Equatable, Sendable {
-        /// Requests under way at once, 1…100 000.
+        /// The target number of concurrent requests per backend, from 1 to 100,000.
         case requests(Int)
-        /// Nine of ten responses come within this time.
+        /// The target for the 90th percentile of the response time.
         case latency(Nanoseconds)
     }
 
     package var target: Target
-    /// 0…`most`.
+    /// The minimum number of backends, from 0 to `maxBackends`.
     package var minimum: Int
-    /// `minimum`…`most`.
+    /// The maximum number of backends, from `minimum` to `maxBackends`.
     package var maximum: Int
-    /// For which the load has to ask for more before more are asked for.
+    /// How long the load must need more backends before scaling up. The configuration key is "rise".
     package var rise: Nanoseconds
-    /// For which the load has to ask for fewer before fewer are asked for.
+    /// How long the load must need fewer backends before scaling down. The configuration key is "fall".
     package var fall: Nanoseconds
-    /// Between two decisions at least.
+    /// The minimum time between two scaling decisions. The configuration key is "pause".
     package var pause: Nanoseconds
 
     package init(
@@ -34,6 +33,5 @@ package struct ScalingPolicy: Equatable, Sendable {
         self.pause = pause
     }
 
-    /// Backends that an upstream may ask for.
     package static let most = GatewayConfiguration.Limit.backendsPerUpstream
 }

@@ -1,7 +1,8 @@
 import Posix
 
 extension StatusSources {
-    /// What all nodes that are alive see of an upstream, whose registered backends are among its backends.
+    /// Returns the load on `upstream`, aggregated over all live nodes. `upstream.backends` must already include the
+    /// registered backends.
     package func scalingLoad(of upstream: Upstream) -> ScalingLoad {
         var active = 0
         for alive in aliveReports {

@@ -5,9 +5,9 @@ import VirtualIP
 /// The replicated state together with its position in the log. Every reader of the log applies entries through it.
 package struct AppliedLog: Sendable {
     package private(set) var state = ReplicatedState()
-    /// The last command that `state` holds.
+    /// The index of the last command that was applied to `state`.
     package private(set) var index = LogIndex.zero
-    /// The last command that has to survive a restart without a quorum.
+    /// The index of the last command that must survive a restart without a quorum.
     package private(set) var lastDurableChange = LogIndex.zero
 
     package init() {}
@@ -18,10 +18,11 @@ package struct AppliedLog: Sendable {
         lastDurableChange = index
     }
 
-    /// Applies one command. It throws, and changes nothing, if the command may come from a newer version.
+    /// Applies one command. Throws, and changes nothing, if the command may come from a newer version.
     ///
-    /// Releases before 0.2.0 could commit a command beyond the limits of its own format. No version can have applied it, so
-    /// every node refuses it alike. Its `command` is nil, as is that of a change to the key-value store.
+    /// Releases before 0.2.0 could commit a command that exceeds the limits of its own format. No version can have
+    /// applied such a command, so every node refuses it consistently. The returned `command` is nil in that case, and
+    /// also for a change to the key-value store.
     package mutating func apply(
         _ bytes: [UInt8], at position: LogPosition
     ) throws(DecodingFault) -> (command: Command?, outcome: Outcome) {
@@ -35,13 +36,13 @@ package struct AppliedLog: Sendable {
         guard case .cluster(let command) = change else { return (nil, state.apply(change)) }
         if command.isDurableChange { lastDurableChange = index }
         if case .changeLoan(let loan) = command, loan.term != position.term {
-            // Its leader judged by grants that a later one may have renewed.
+            // The proposing leader based this change on grants that a later leader may have renewed since.
             return (command, .refused(.staleTerm(loan.term, current: position.term)))
         }
         return (command, state.apply(change))
     }
 
-    /// Applies entries whether they are committed or not, up to the first one that `apply` throws on.
+    /// Applies `entries` whether or not they are committed, stopping at the first one that cannot be decoded.
     package mutating func apply(_ entries: [Entry]) throws(DecodingFault) {
         for entry in entries {
             if case .command(_, let bytes) = entry.payload { _ = try apply(bytes, at: entry.position) }
@@ -50,7 +51,8 @@ package struct AppliedLog: Sendable {
 }
 
 extension DecodingFault {
-    /// A known command has a value that its format does not allow. Later formats have other version numbers.
+    /// Whether a command of a known kind and version contains a value that its format does not allow. This cannot be a
+    /// newer format, which would have a different version number.
     fileprivate var isBeyondLimit: Bool {
         switch self {
         case .tooLong, .tooMany: true
@@ -61,7 +63,7 @@ extension DecodingFault {
 }
 
 extension Command {
-    /// Whether the command changes how clients are served in a way that a node cannot find out again by itself.
+    /// Whether the command changes how clients are served in a way that a node cannot rediscover by itself.
     fileprivate var isDurableChange: Bool {
         switch self {
         case .applyConfiguration, .setBackendMode, .changeConsumer, .changeCertificates, .changeIssuerKeys,

@@ -1,31 +1,31 @@
 import Posix
 import Raft
 
-/// What the cluster knows of one backend.
+/// The replicated state of one backend: its mode and the nodes' health reports.
 package struct BackendRecord: Equatable, Sendable {
     package internal(set) var mode = BackendMode.enabled
-    /// At most one of each node, sorted by node; a node without a verdict has none.
+    /// The health reports, sorted by node. Each node has at most one, and none if it has no verdict.
     package internal(set) var reports: [HealthReport] = []
 
     package init() {}
 
-    /// Down when more than half of the reporting nodes say so, with the reason of the first of them; up when anyone
-    /// reports at all and it is not down; else unknown.
+    /// The cluster's combined verdict. The backend is down if more than half of the reporting nodes say so, with the
+    /// reason from the first of them. Otherwise it is up if any node reports, and unknown if none does.
     package var agreedVerdict: HealthVerdict {
         let down = reports.filter { $0.verdict.status == .down }
         if let first = down.first, down.count * 2 > reports.count { return first.verdict }
         return reports.first { $0.verdict.status == .up }?.verdict ?? .unknown
     }
 
-    /// The verdict that `node` reported last; nil when it reported none.
+    /// Returns the verdict that `node` last reported, or nil if it has reported none.
     package func verdict(of node: NodeID) -> HealthVerdict? { reports.first { $0.node == node }?.verdict }
 }
 
-/// One node's own verdict on a backend, up or down.
+/// One node's verdict on whether a backend is up or down.
 package struct HealthReport: Equatable, Sendable {
     package var node: NodeID
     package var verdict: HealthVerdict
-    /// When the node came to this verdict.
+    /// The time at which the node reached this verdict.
     package var since: WallTime
 
     package init(node: NodeID, verdict: HealthVerdict, since: WallTime) {
@@ -36,7 +36,7 @@ package struct HealthReport: Equatable, Sendable {
 }
 
 extension ClusterState {
-    /// This state's backends and their modes, with the health reports of a newer state.
+    /// Returns this state's backends and their modes, combined with the health reports from `newer`.
     package func backends(withHealthOf newer: ClusterState) -> [BackendKey: BackendRecord] {
         if backends == newer.backends { return backends }
         var records = backends

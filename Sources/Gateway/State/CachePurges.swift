@@ -1,14 +1,14 @@
 import Posix
 
-/// What was purged from the caches of all nodes. Each node carries out those that it has not seen.
+/// The recent cluster-wide cache purges. Each node applies those that it has not seen yet to its own cache.
 package struct CachePurges: Equatable, Sendable {
     package enum Limit {
         package static let kept = 64
     }
 
-    /// Of all that there were.
+    /// The number of purges since the cluster was created.
     package internal(set) var count: UInt64 = 0
-    /// The last ones, the oldest first.
+    /// The most recent purges, oldest first.
     package internal(set) var latest: [CachePurge] = []
 
     package init() {}
@@ -19,14 +19,14 @@ package struct CachePurges: Equatable, Sendable {
         if latest.count > Limit.kept { latest.removeFirst() }
     }
 
-    /// Those behind the first `known` ones. Everything, where they are not all kept any more.
+    /// Returns the purges that follow the first `seenCount`. If some of them are no longer retained, returns a purge of
+    /// the whole cache instead.
     package func behind(_ known: UInt64) -> [CachePurge] {
         let missing = count >= known ? count - known : count
         return missing <= UInt64(latest.count) ? latest.suffix(Int(missing)) : [.all]
     }
 }
 
-/// Somebody wants something to be forgotten.
 package struct CachePurgeChange: Equatable, Sendable {
     package var purge: CachePurge
     package var author: String

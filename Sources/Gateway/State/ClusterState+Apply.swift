@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension ClusterState {
-    /// Carries out one command. A refused command changes nothing.
+    /// Applies one command. A refused command changes nothing.
     package mutating func apply(_ command: Command) -> Outcome {
         switch command {
         case .applyConfiguration(let change): apply(change)
@@ -87,7 +87,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// Reports on backends that a newer configuration has removed are left out: the reporter had not heard of it.
+    /// Applies a node's health verdicts. Verdicts for backends that a newer configuration has removed are ignored,
+    /// because the reporting node had not seen that configuration yet.
     private mutating func apply(_ report: HealthReportChange) -> Outcome {
         if aims[report.node] == .removed { return .refused(.member(.removedBefore(report.node))) }
         var changed = false
@@ -135,7 +136,7 @@ extension ClusterState {
     private mutating func apply(_ record: VirtualAddressRecord) -> Outcome {
         if let current = virtualAddressHolder {
             if record.term < current.term { return .refused(.staleTerm(record.term, current: current.term)) }
-            // A release is final in its term, so a claim that arrives after it was overtaken on the way.
+            // A release is final within its term, so a claim that follows it must have been reordered in transit.
             if record.term == current.term && current.holder == nil { return .unchanged }
             if record.term == current.term && record.holder == current.holder { return .unchanged }
         }
@@ -150,7 +151,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// Nothing but a note: the leader of the entry's term acts on it when it applies it.
+    /// Only records the transfer request in the journal. The leader of the entry's term starts the transfer when it
+    /// applies the entry.
     private mutating func apply(_ move: LeadershipMove) -> Outcome {
         journal.append(.leadershipMoveWanted(to: move.target, author: move.author), at: move.at)
         return .applied

@@ -2,15 +2,16 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What the nodes agree on about the gateway: configuration, backends, members, who leads.
+/// The replicated state of the gateway: its configuration, backends, members and leader.
 ///
-/// A value type whose `apply` depends on nothing but the state and the command, so equal logs give equal states.
+/// This is a value type whose `apply` depends only on the state and the command, so equal logs produce equal states.
 package struct ClusterState: Equatable, Sendable {
-    /// The configuration in force; nil until the first one is applied.
+    /// The active configuration, or nil until the first one is applied.
     package internal(set) var configuration: ConfigurationRecord?
-    /// Configurations that were in force before, oldest first, for rollback.
+    /// The previous configurations, oldest first, which are retained for rollback.
     package internal(set) var history: [ConfigurationRecord] = []
-    /// Exactly the backends of the configuration in force, those that registered themselves, and those that names stand for.
+    /// The records of exactly those backends that are in the active configuration, have registered themselves, or were
+    /// resolved from DNS names.
     package internal(set) var backends: [BackendKey: BackendRecord] = [:]
     package internal(set) var registrations = Registrations()
     package internal(set) var names = NamedBackends()
@@ -21,38 +22,38 @@ package struct ClusterState: Equatable, Sendable {
     package internal(set) var scaling = ScalingRecords()
     package internal(set) var leader: LeaderRecord?
     package internal(set) var virtualAddressHolder: VirtualAddressRecord?
-    /// Virtual addresses that are not the leader's own, where they are spread.
+    /// The virtual addresses that the leader has lent to other nodes, if addresses are spread over the cluster.
     package internal(set) var loans = Loans()
     package internal(set) var members: [NodeID: MemberRecord] = [:]
     package internal(set) var aims: [NodeID: MemberAim] = [:]
-    /// Members that shall neither lead nor hold virtual addresses while another can.
+    /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
     package internal(set) var ticketKeys = TicketKeyring()
-    /// Of sticky sessions; nil until an upstream needs one.
+    /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
     package internal(set) var stickySecret: String?
     package internal(set) var journal = Journal()
-    /// What all members can read.
+    /// The cluster's feature level, which determines the formats that all members can read.
     package internal(set) var level = FeatureLevel.released
 
     package init() {}
 
-    /// Upper limits on what is kept.
     package enum Limit {
         package static let history = 20
-        /// Of the texts in the history taken together.
+        /// The maximum total size of the configuration texts in the history.
         package static let historyBytes = 12 << 20
-        /// The same before `FeatureLevel.second`, when texts were shorter.
+        /// The maximum total size of the history below `FeatureLevel.second`, where configuration texts are limited to
+        /// a smaller size.
         package static let releasedHistoryBytes = 4 << 20
         package static let members = 64
-        /// Ids that are never used again.
+        /// The maximum number of removed node IDs that are remembered to prevent their reuse.
         package static let removedMembers = 4096
         package static let journal = 256
     }
 
-    /// The revision in force, `Revision.none` before the first.
+    /// The revision of the active configuration, or `Revision.none` before the first.
     package var revision: Revision { configuration?.revision ?? .none }
 
-    /// The configuration of a revision, the one in force or one from the history; nil when it is no longer kept.
+    /// Returns the active or historical configuration with the given revision, or nil if it is no longer retained.
     package func configuration(at revision: Revision) -> ConfigurationRecord? {
         configuration?.revision == revision ? configuration : history.last { $0.revision == revision }
     }
@@ -64,10 +65,10 @@ package struct ConfigurationRecord: Equatable, Sendable {
     /// The JSON5 text as the operator wrote it.
     package var source: String
     package var virtualAddresses: [IPAddress]
-    /// Whether they are spread over the nodes.
+    /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
     package var author: String
-    /// Why it was applied, in the operator's words; empty where nobody said.
+    /// The operator's description of the change, or an empty string if none was given.
     package var message: String
     package var at: WallTime
 

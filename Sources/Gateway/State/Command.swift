@@ -2,7 +2,8 @@ import Posix
 import Raft
 import VirtualIP
 
-/// A change to the replicated state. Stamps are the proposer's calendar time and decide nothing.
+/// A change to the cluster state, as replicated in the Raft log. Timestamps come from the proposer's wall clock and are
+/// informational.
 package enum Command: Equatable, Sendable {
     case applyConfiguration(ConfigurationChange)
     case setBackendMode(BackendModeChange)
@@ -10,20 +11,21 @@ package enum Command: Equatable, Sendable {
     case leaderElected(LeaderRecord)
     case virtualAddressesMoved(VirtualAddressRecord)
     case describeMember(MemberRecord, at: WallTime)
-    /// Withdraws everything that these nodes reported about health, because they are gone.
+    /// Removes all health reports from these nodes, because the nodes are gone.
     case forgetReports(of: [NodeID], at: WallTime)
     case changeMember(MemberChange)
-    /// Withdraws all that is kept of removed members once Raft has none of them.
+    /// Deletes the records of removed members once they have left the Raft membership.
     case forgetMembers([NodeID], at: WallTime)
-    /// Acted on by the leader of the term in which it was appended, and by none later.
+    /// Requests a leadership transfer. Only the leader of the term in which the entry was appended acts on it.
     case moveLeadership(LeadershipMove)
     case register(RegistrationChange)
     case deregister(RegistrationRemoval)
-    /// Withdraws those with these serials, which were not renewed in time.
+    /// Removes the registrations with these serial numbers, which were not renewed in time.
     case expireRegistrations([UInt64], at: WallTime)
-    /// From now on session tickets are made with this key.
+    /// Adds the key that encrypts TLS session tickets from now on.
     case rotateTicketKeys(TicketKeyring.Entry)
-    /// What upstreams with sticky sessions use that have no secret of their own. The first one stays.
+    /// Sets the sticky session secret for upstreams that do not configure their own. Only the first such command takes
+    /// effect.
     case keepStickySecret(String, at: WallTime)
     case decideScaling(ScalingDecision)
     case acknowledgeScaling(ScalingAcknowledgement)
@@ -33,17 +35,17 @@ package enum Command: Equatable, Sendable {
     case purgeCache(CachePurgeChange)
     case changeCertificates(CertificateChange)
     case changeIssuerKeys(IssuerKeysChange)
-    /// From now on all members read what belongs to this level. It never falls.
+    /// Raises the feature level, which all members must support from now on. The level never decreases.
     case raiseLevel(FeatureLevel, author: String, at: WallTime)
 
-    /// Upper limits on what one command carries; a longer one is refused before it enters the log.
+    /// Upper bounds on the contents of one command. A command that exceeds them is refused before it enters the log.
     package enum Limit {
         package static let sourceBytes = JSON5Parser.Limit.bytes
-        /// The longest that released programs read.
+        /// The maximum size of a configuration text at feature level 1.
         package static let releasedSourceBytes = 1 << 20
         package static let backends = 100_000
         package static let nameBytes = 256
-        /// Of why a configuration was changed.
+        /// The maximum size of the operator's description of a configuration change.
         package static let messageBytes = 1024
         package static let addressBytes = 512
         package static let reasonBytes = 256
@@ -53,24 +55,23 @@ package enum Command: Equatable, Sendable {
     }
 }
 
-/// A new gateway configuration, read and validated in full by the node that proposes it.
+/// A new gateway configuration, which the proposing node has fully parsed and validated.
 ///
-/// What the state machine has to know of it comes along, so that applying needs no parser: nodes of different
-/// versions can not come to different states.
+/// The command also carries everything that the state machine needs from the text. Applying it therefore needs no
+/// parser, and nodes of different versions cannot diverge.
 package struct ConfigurationChange: Equatable, Sendable {
     /// The JSON5 text as the operator wrote it, comments included.
     package var source: String
-    /// Every backend of `source`.
     package var backends: [BackendKey]
-    /// The virtual addresses of `source`.
     package var virtualAddresses: [IPAddress]
-    /// Whether they are spread over the nodes.
+    /// Whether the virtual addresses are spread over the nodes instead of all being held by the leader.
     package var spreadsAddresses: Bool
-    /// The revision that this change replaces; nil replaces any. `Revision.none`: only if there is none yet.
+    /// The revision that this change must replace, or nil to replace any. `Revision.none` requires that there is no
+    /// configuration yet.
     package var expectedRevision: Revision?
-    /// Who asked for it, for the history; cut off at `Command.Limit.nameBytes`.
+    /// The client that requested the change, for the history. Truncated to `ClusterCommand.Limit.nameBytes`.
     package var author: String
-    /// Why, in the operator's words, for the history; cut off at `Command.Limit.messageBytes`.
+    /// The operator's description of the change, for the history. Truncated to `ClusterCommand.Limit.messageBytes`.
     package var message: String
     package var at: WallTime
 
@@ -88,8 +89,8 @@ package struct ConfigurationChange: Equatable, Sendable {
         self.at = at
     }
 
-    /// What released programs have no place for; nil where they read all of it. The text's own keys may need more, which only
-    /// a reader of the text knows.
+    /// The feature level that the message or the size of this change requires, or nil if level 1 suffices. Keys in the
+    /// text may require a higher level, which only the parser can determine.
     package var need: LevelNeed? {
         if !message.isEmpty { return LevelNeed(level: .second, what: "a message") }
         if source.utf8.count > Command.Limit.releasedSourceBytes {
@@ -98,7 +99,7 @@ package struct ConfigurationChange: Equatable, Sendable {
         return nil
     }
 
-    /// The change to `configuration`, which was read from `source`.
+    /// Creates the change that applies `configuration`, which was parsed from `source`.
     package init(
         source: String, configuration: GatewayConfiguration, expectedRevision: Revision?, author: String,
         message: String = "", at: WallTime
@@ -124,7 +125,7 @@ package struct BackendModeChange: Equatable, Sendable {
     }
 }
 
-/// What changed in one node's own judgement; a status of `unknown` withdraws the earlier report.
+/// The changes to one node's backend health verdicts. A status of `unknown` withdraws the node's earlier report.
 package struct HealthReportChange: Equatable, Sendable {
     package struct Change: Equatable, Sendable {
         package var backend: BackendKey
@@ -147,7 +148,7 @@ package struct HealthReportChange: Equatable, Sendable {
     }
 }
 
-/// The leader of a term, as it said itself.
+/// The leader of a term, as announced by that leader.
 package struct LeaderRecord: Equatable, Sendable {
     package var node: NodeID
     package var term: Term
@@ -160,9 +161,10 @@ package struct LeaderRecord: Equatable, Sendable {
     }
 }
 
-/// Who holds the virtual addresses, as the holder said itself. The lease decides, this record only tells.
+/// The holder of the virtual addresses, as announced by that holder. This record is informational, and only the lease
+/// decides who may hold them.
 package struct VirtualAddressRecord: Equatable, Sendable {
-    /// nil: given back.
+    /// The node that holds the virtual addresses, or nil if they were released.
     package var holder: NodeID?
     package var term: Term
     package var at: WallTime
@@ -174,7 +176,7 @@ package struct VirtualAddressRecord: Equatable, Sendable {
     }
 }
 
-/// What a node says of itself.
+/// The name, addresses and version that a member has announced for itself.
 package struct MemberRecord: Equatable, Sendable {
     package var id: NodeID
     package var name: String
@@ -192,7 +194,7 @@ package struct MemberRecord: Equatable, Sendable {
 }
 
 extension GatewayConfiguration {
-    /// Every backend of every upstream, sorted.
+    /// The keys of all backends of all upstreams, sorted.
     package var backendKeys: [BackendKey] {
         upstreams.flatMap { upstream in
             upstream.backends.map { BackendKey(upstream: upstream.name, address: $0.address) }

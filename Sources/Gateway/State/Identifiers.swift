@@ -1,18 +1,18 @@
 import Posix
 
-/// Counts the configurations that the cluster has agreed on; the first one is 1.
+/// The sequence number of a configuration that the cluster has agreed on. The first is 1.
 package struct Revision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
-    /// No configuration has been agreed on yet.
+    /// The revision before any configuration has been applied.
     package static let none = Revision(0)
     package var next: Revision { Revision(number + 1) }
     package static func < (left: Revision, right: Revision) -> Bool { left.number < right.number }
     package var description: String { String(number) }
 }
 
-/// Names a backend in the whole cluster. One address in two upstreams is two backends: each is checked and switched
-/// on its own.
+/// Identifies a backend across the cluster. The same address in two upstreams counts as two backends, each with its own
+/// health and mode.
 package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var upstream: String
     package var address: SocketAddress
@@ -22,7 +22,7 @@ package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertib
         self.address = address
     }
 
-    /// By upstream, then by the address's numeric value.
+    /// Orders by upstream name, then by the numeric value of the address.
     package static func < (left: BackendKey, right: BackendKey) -> Bool {
         if left.upstream != right.upstream { return left.upstream < right.upstream }
         let (one, two) = (left.address, right.address)
@@ -32,27 +32,27 @@ package struct BackendKey: Hashable, Comparable, Sendable, CustomStringConvertib
     package var description: String { "\(upstream) \(address)" }
 }
 
-/// What the operator wants of a backend. The raw value is the name in the API.
+/// The administrative mode that an operator has set for a backend. The raw value is the name in the API.
 package enum BackendMode: String, Codable, Hashable, Sendable, CaseIterable {
     case enabled
-    /// Gets no new requests; running ones end.
+    /// The backend gets no new requests, and in-flight requests are allowed to finish.
     case draining
-    /// Gets no requests; running ones are not waited for.
+    /// The backend gets no requests, and in-flight requests are not waited for.
     case disabled
 }
 
-/// What is known of a backend's health. The raw value is the name in the API.
+/// The health of a backend. The raw value is the name in the API.
 package enum HealthStatus: String, Hashable, Sendable, CaseIterable {
-    /// Not checked, or not yet: counts as usable.
+    /// The backend has no health check or has not been checked yet. It counts as usable.
     case unknown
     case up
     case down
 }
 
-/// A judgement on a backend and the reason for it, such as `connect refused` or `status 503`.
+/// A backend's health status and the reason for it, such as `connect refused` or `status 503`.
 package struct HealthVerdict: Equatable, Sendable {
     package var status: HealthStatus
-    /// For people; cut off at `Command.Limit.reasonBytes`.
+    /// The human-readable reason, truncated to `ClusterCommand.Limit.reasonBytes`.
     package var reason: String
 
     package init(_ status: HealthStatus, reason: String) {
@@ -64,6 +64,7 @@ package struct HealthVerdict: Equatable, Sendable {
 }
 
 extension String {
-    /// A route that names its backend as `host:port` makes an upstream of that name, which can be three bytes too long.
+    /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
+    /// as `host:port` creates an upstream of that name, which can be three bytes too long.
     var storedUpstreamName: String { cutOff(atBytes: Command.Limit.nameBytes) }
 }

@@ -1,13 +1,13 @@
 import Posix
 import Raft
 
-/// The last things that happened to the cluster, oldest first.
+/// A bounded list of the most recent cluster events, oldest first.
 package struct Journal: Equatable, Sendable {
     package internal(set) var entries: [JournalEntry] = []
-    /// The number of the next entry.
     package internal(set) var nextSequence: UInt64 = 1
-    /// A backend that comes and goes pushes out no election. Released programs leave out the oldest entry whatever it is, and
-    /// equal logs have to give equal states.
+    /// Whether a full journal evicts from its largest event group, so that a flapping backend cannot push out an
+    /// election. This is off at feature level 1, where older versions always evict the oldest entry, because equal logs
+    /// must produce equal states.
     var hasPlacesForEachGroup = false
 
     package init() {}
@@ -18,7 +18,8 @@ package struct Journal: Equatable, Sendable {
         nextSequence += 1
     }
 
-    /// The oldest entry of the group that has most.
+    /// The index of the entry to evict: the oldest in the largest group if `evictsByGroup` is set, and the oldest
+    /// overall otherwise.
     private var leastMissed: Int {
         guard hasPlacesForEachGroup else { return 0 }
         let counts = Dictionary(grouping: entries, by: \.event.group).mapValues(\.count)
@@ -28,9 +29,10 @@ package struct Journal: Equatable, Sendable {
 }
 
 package struct JournalEntry: Equatable, Sendable {
-    /// Rises by one with each entry of the cluster's life, so a reader can ask for what came after.
+    /// Increases by one with every event in the cluster's lifetime, so that a client can request the events after a
+    /// given one.
     package var sequence: UInt64
-    /// The proposer's calendar time.
+    /// The time of the event by the proposer's wall clock.
     package var at: WallTime
     package var event: JournalEvent
 }
@@ -41,7 +43,7 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case virtualAddressesReleased(term: Term)
     case configurationApplied(Revision, author: String)
     case backendModeChanged(BackendKey, BackendMode, author: String)
-    /// The agreed verdict changed.
+    /// The cluster's combined health verdict for the backend changed.
     case backendHealthChanged(BackendKey, HealthVerdict)
     case memberDescribed(NodeID, name: String, version: String)
     case memberAdded(NodeID, name: String, author: String)
@@ -52,13 +54,12 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case leadershipMoveWanted(to: NodeID?, author: String)
     case backendRegistered(BackendKey, id: String)
     case backendDeregistered(BackendKey, id: String)
-    /// Its time ran out without a renewal.
     case registrationExpired(BackendKey, id: String)
-    /// A name among the backends of an upstream stands for other addresses than before.
+    /// A backend DNS name now resolves to different addresses.
     case nameResolved(BackendNameKey, addresses: Int, new: Int, gone: Int)
-    /// From then on this node holds it, as long as the leader lets it.
+    /// The leader lent the virtual address to this node, which holds it for as long as the leader keeps granting it.
     case addressLent(IPAddress, to: NodeID)
-    /// It is the leader's again.
+    /// A lent virtual address returned to the leader.
     case addressReturned(IPAddress)
     case scalingDecided(String, desired: Int, number: UInt64)
     case scalingHookEnded(String, number: UInt64, ScalingHookResult)
@@ -68,7 +69,8 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
     case certificateIssued(String)
     case certificateFailed(String, reason: String)
 
-    /// What happens as often, and is looked for together.
+    /// A category of events that occur at a similar rate and that operators look for together. Eviction works per
+    /// group.
     enum Group: Hashable {
         case nodes, configuration, backends, scaling
     }
@@ -88,7 +90,7 @@ package enum JournalEvent: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// A name for programs, which does not change.
+    /// The stable, machine-readable name of the event type.
     package var kind: String {
         switch self {
         case .leaderElected: "leader-elected"

@@ -1,23 +1,22 @@
 import Posix
 import Raft
 
-/// What applying a command came to. The same on every node.
+/// The result of applying a command, which is the same on every node.
 package enum Outcome: Equatable, Sendable {
     case applied
     /// A configuration was applied and has this revision.
     case configured(Revision)
-    /// A key was set or deleted, which is this revision of the key space.
+    /// A key was set or deleted, and the key-value store now has this revision.
     case keyChanged(KeyRevision)
-    /// The state already said so.
+    /// The command had no effect because the state already matched it.
     case unchanged
-    /// Nothing was changed.
+    /// The command was refused, and the state is unchanged.
     case refused(Refusal)
 }
 
-/// Why a command changed nothing.
 package enum Refusal: Error, Equatable, Sendable, CustomStringConvertible {
     case revisionConflict(expected: Revision, current: Revision)
-    /// The key is not as the change expects; its revision, nil where there is no such key.
+    /// The key's precondition failed. `current` is its revision, or nil if the key does not exist.
     case keyConflict(KeyName, current: KeyRevision?)
     case unknownBackend(BackendKey)
     case unknownUpstream(String)
@@ -26,9 +25,9 @@ package enum Refusal: Error, Equatable, Sendable, CustomStringConvertible {
     case registration(RegistrationRefusal)
     case consumer(ConsumerRefusal)
     case tooMany(what: String, limit: Int)
-    /// The change has a value that the log cannot hold.
+    /// The change contains a value that exceeds the limits of the log format.
     case beyondLimit(DecodingFault)
-    /// These members run programs that do not know what the change has in it.
+    /// The change needs a feature level that the listed members do not support.
     case unknownToMembers(LevelNeed, [String])
 
     /// Whether the same command can succeed later without another change by the operator.

@@ -2,10 +2,11 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What changes in the state when an operator begins another incarnation of the cluster from it.
+/// Adjusts the state when an operator starts a new incarnation of the cluster from it.
 extension ReplicatedState {
-    /// For a restore on `voters`: they are the founding members. Others are forgotten, and can join under their old ids,
-    /// but for those that had been removed. Nobody leads or holds an address. The same voters give the same state.
+    /// Prepares the state for a restore with `voters` as the founding members. All other members are dropped and may
+    /// rejoin under their old IDs, unless they had been removed. No node leads or holds an address afterwards. The same
+    /// voters always produce the same state.
     package mutating func beginAgain(with voters: [NodeID]) {
         let absent = Set(cluster.members.keys).union(cluster.aims.keys).subtracting(voters).sorted()
         for node in voters { cluster.aims[node] = nil }
@@ -18,11 +19,11 @@ extension ReplicatedState {
         cluster.leader = nil
         cluster.virtualAddressHolder = nil
         cluster.loans.clear()
-        // Terms begin again, too.
+        // Raft terms restart from zero in the new incarnation.
         cluster.certificates.term = .zero
     }
 
-    /// The commands that make `node` the only one wanted, when `membership` is Raft's at this point.
+    /// Returns the commands that leave `node` as the only desired member, given the current Raft `membership`.
     package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [Command] {
         let wanted = cluster.aims.filter { $0.value != .removed }.keys
         let others = Set(membership.everyone).union(wanted).union(cluster.members.keys).subtracting([node])

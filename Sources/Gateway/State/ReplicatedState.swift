@@ -1,20 +1,21 @@
 import Posix
 import Raft
 
-/// Everything that the nodes agree on: what the gateway serves and who serves it, and the keys beside it.
+/// The complete state that Raft replicates: the cluster state and the key-value store.
 package struct ReplicatedState: Equatable, Sendable {
     package var cluster = ClusterState()
     package var keys = KeySpace()
 
     package init() {}
 
-    /// One entry of the replicated log.
+    /// The decoded payload of one Raft log entry.
     package enum Change: Equatable, Sendable {
         case cluster(Command)
         case key(KeyChange)
     }
 
-    /// Carries out one change; equal logs give equal states. A refused one changes nothing.
+    /// Applies one change deterministically, so that equal logs produce equal states. A refused change leaves the state
+    /// untouched.
     package mutating func apply(_ change: Change) -> Outcome {
         switch change {
         case .cluster(let command): cluster.apply(command)
@@ -27,9 +28,9 @@ extension ReplicatedState {
     private static let formatVersion: UInt8 = 1
     static let maxBytes = Limits().snapshotBytes
 
-    /// The state as a snapshot. Equal states give equal bytes.
+    /// Encodes the state for a snapshot. Equal states produce identical bytes.
     ///
-    /// There is no checksum in it: the snapshot file and the frames that carry it have theirs.
+    /// The encoding has no checksum, because the snapshot file and the frames that carry it have their own.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(Self.formatVersion)
@@ -38,14 +39,15 @@ extension ReplicatedState {
         return writer.bytes
     }
 
-    /// The same, after a check that it can be read again. Snapshots and backups are written through this.
+    /// Encodes the state and verifies that the result can be decoded again. All snapshots and backups are written
+    /// through this method.
     package func checkedEncoding() throws(DecodingFault) -> [UInt8] {
         let bytes = encoded()
         _ = try ReplicatedState(decoding: bytes)
         return bytes
     }
 
-    /// Reads a snapshot; any bytes whatever give a state or a fault.
+    /// Decodes the state from a snapshot. Arbitrary input either decodes or throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.formatVersion)
@@ -56,10 +58,10 @@ extension ReplicatedState {
 }
 
 extension ReplicatedState.Change {
-    /// In the place of the kind of a `Command`, whose kinds are all below it.
+    /// The kind byte of a key-value change. The kinds of `ClusterCommand` occupy the same position and are all lower.
     private static let keyKind: UInt8 = 128
 
-    /// The change as Raft replicates it: the format's version, the kind, the payload.
+    /// Encodes the change for the Raft log as format version, kind and payload.
     package func encoded() -> [UInt8] {
         switch self {
         case .cluster(let command): return command.encoded()
@@ -72,7 +74,7 @@ extension ReplicatedState.Change {
         }
     }
 
-    /// Reads a change; any bytes whatever give one or a fault.
+    /// Decodes a change. Arbitrary input either decodes or throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         guard bytes.count > 1, bytes[1] == Self.keyKind else {
             self = .cluster(try Command(decoding: bytes))

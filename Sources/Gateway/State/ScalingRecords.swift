@@ -1,15 +1,15 @@
 import Posix
 import Raft
 
-/// How many backends an upstream asks for, as the cluster has agreed on.
+/// The latest scaling decision for an upstream, as agreed on by the cluster.
 package struct ScalingRecord: Equatable, Sendable {
     package var desired: Int
-    /// Rises by one with each decision of the cluster's life, whatever the upstream.
+    /// The sequence number of the decision. All upstreams share one sequence for the lifetime of the cluster.
     package var number: UInt64
-    /// The term of the leader that decided.
+    /// The term of the leader that made the decision.
     package var term: Term
     package var at: WallTime
-    /// What came of the hook; nil while nobody has said that it has run.
+    /// The result of the scaling hook, or nil until it has been reported.
     package var hook: ScalingHookResult?
 
     package init(desired: Int, number: UInt64, term: Term, at: WallTime, hook: ScalingHookResult? = nil) {
@@ -23,7 +23,7 @@ package struct ScalingRecord: Equatable, Sendable {
 
 package struct ScalingHookResult: Equatable, Sendable {
     package var hasSucceeded: Bool
-    /// For people; at most `Command.Limit.reasonBytes`.
+    /// The human-readable result, truncated to `ClusterCommand.Limit.reasonBytes`.
     package var text: String
 
     package init(hasSucceeded: Bool, text: String) {
@@ -32,20 +32,21 @@ package struct ScalingHookResult: Equatable, Sendable {
     }
 }
 
-/// By upstream.
+/// The latest scaling decision of each upstream.
 package struct ScalingRecords: Equatable, Sendable {
     package internal(set) var entries: [String: ScalingRecord] = [:]
-    /// Of the last decision; 0 before the first.
+    /// The sequence number of the last decision, or 0 before the first.
     package internal(set) var number: UInt64 = 0
 
     package init() {}
 }
 
-/// A leader has decided. It counts only if no other decision was made since the one that it knew.
+/// A command with which the leader sets an upstream's desired backend count. It takes effect only if the decision that
+/// it replaces is still the latest.
 package struct ScalingDecision: Equatable, Sendable {
     package var upstream: String
     package var desired: Int
-    /// The number of the decision that this one replaces, 0 for the first.
+    /// The sequence number of the decision that this one replaces, or 0 for the upstream's first decision.
     package var replaces: UInt64
     package var term: Term
     package var at: WallTime
@@ -59,7 +60,7 @@ package struct ScalingDecision: Equatable, Sendable {
     }
 }
 
-/// The hook has run for a decision.
+/// A command that records the result of running the scaling hook for a decision.
 package struct ScalingAcknowledgement: Equatable, Sendable {
     package var upstream: String
     package var number: UInt64
@@ -81,7 +82,7 @@ extension ClusterState {
             return .unchanged
         }
         if present == nil, scaling.entries.count == GatewayConfiguration.Limit.upstreams {
-            // Of upstreams that are long gone.
+            // The table can only be full if it has records of removed upstreams, so evict the oldest decision.
             let oldest = scaling.entries.min { $0.value.number < $1.value.number }
             if let oldest { scaling.entries[oldest.key] = nil }
         }

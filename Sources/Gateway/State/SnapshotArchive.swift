@@ -1,26 +1,24 @@
 import Posix
 import Raft
 
-/// What the nodes agree on as one file: a backup from which a cluster can be begun again.
+/// A backup file of the replicated state, from which a cluster can be restored.
 ///
-///     gwnode snapshot 1 · lines of `key value` · a line with their checksum · the state
-///
-/// The head is text, so `head` shows what a file is.
+/// The file consists of the title line `gwnode snapshot 1`, lines of the form `key value`, a line with their checksum,
+/// and the binary state. The header is text, so that head(1) shows what a file contains.
 package struct SnapshotArchive: Equatable, Sendable {
     package var cluster: String
-    /// When and by which node it was taken.
     package var takenAt: String
     package var takenBy: NodeID
-    /// Of the configuration in force.
+    /// The revision of the configuration that was active when the backup was taken.
     package var revision: Revision
     package var keyCount: Int
     package var term: Term
-    /// The last entry of the log that the state holds.
+    /// The index of the last log entry that the state includes.
     package var index: LogIndex
-    /// `ReplicatedState` in its binary form.
+    /// The encoded `ReplicatedState`.
     package var state: [UInt8]
 
-    /// The limit for a whole file leaves room for the head and the key-value store.
+    /// The maximum size of a backup file, which leaves room for the header and the key-value store.
     package static let byteLimit = ReplicatedState.maxBytes + 2 * KeySpace.Limit.totalBytes
     private static let title = "gwnode snapshot 1"
     private static let headLimit = 4 << 10
@@ -41,7 +39,7 @@ package struct SnapshotArchive: Equatable, Sendable {
         self.state = try state.checkedEncoding()
     }
 
-    /// Of the state: two archives with the same one hold the same.
+    /// The checksum of the encoded state, by which two archives can be compared.
     package var checksum: UInt32 { Checksum.of(state) }
 
     package func encoded() -> [UInt8] {
@@ -59,7 +57,8 @@ package struct SnapshotArchive: Equatable, Sendable {
         return SealedText(title: Self.title, lines: lines).encoded() + state
     }
 
-    /// Reads a file; any bytes whatever give an archive whose state is whole, or the reason why not.
+    /// Decodes a backup file and verifies the length and checksum of its state. Arbitrary input either decodes or
+    /// throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(Fault) {
         guard bytes.starts(with: "\(Self.title)\n".utf8) else {
             throw Fault("not a gwnode backup; use a file written by `gwnode snapshot save`")
@@ -96,20 +95,18 @@ package struct SnapshotArchive: Equatable, Sendable {
         }
     }
 
-    /// The replicated state in it.
     package func replicatedState() throws(Fault) -> ReplicatedState {
         do throws(DecodingFault) { return try ReplicatedState(decoding: state) } catch {
             throw Fault("cannot read its state (\(error)); was it written by a newer version of gwnode?")
         }
     }
 
-    /// Why a file is no archive, and what would be right.
     package struct Fault: Error, Sendable, CustomStringConvertible {
         package let description: String
         init(_ description: String) { self.description = description }
     }
 
-    /// After the line with the checksum, which is the last one of the head.
+    /// Returns the offset just past the checksum line, which is the last line of the header.
     private static func endOfHead(_ bytes: [UInt8]) -> Int? {
         let mark = Array("\nchecksum ".utf8)
         let head = bytes.prefix(headLimit)

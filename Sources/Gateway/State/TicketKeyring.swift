@@ -1,7 +1,7 @@
 import Posix
 import TLS
 
-/// The keys of session tickets, the same on every node: a client resumes its session wherever it comes to.
+/// The TLS session ticket keys. They are replicated so that a client can resume its session on any node.
 package struct TicketKeyring: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var key: TicketKey
@@ -14,26 +14,27 @@ package struct TicketKeyring: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// A ticket is good for two hours and so outlived by its key many times.
+        /// The number of keys that are retained. A ticket is valid for two hours, so its key outlives it many times
+        /// over.
         package static let keys = 3
     }
 
-    /// After which the leader proposes another key.
+    /// The age of the newest key at which the leader proposes a new one.
     package static let rotationInterval = Nanoseconds.seconds(8 * 3600)
 
-    /// The newest first.
+    /// The ticket keys, newest first.
     package internal(set) var entries: [Entry] = []
 
     package init() {}
 
-    /// Whether it is time for another key.
     package func isDue(at now: WallTime) -> Bool {
         guard let newest = entries.first else { return true }
         let age = now.millisecondsSince1970 - newest.at.millisecondsSince1970
         return age >= Int64(Self.rotationInterval.count / 1_000_000)
     }
 
-    /// Takes a key that is newer than all others; two leaders may have made one for the same time.
+    /// Adds a key only if it is newer than all others, because two leaders may each have proposed one for the same
+    /// rotation.
     mutating func add(_ entry: Entry) -> Outcome {
         if let newest = entries.first, entry.at <= newest.at { return .unchanged }
         entries.insert(entry, at: 0)

@@ -2,10 +2,10 @@ import Posix
 import Raft
 import VirtualIP
 
-/// From where the new process goes on.
+/// The state that the old process of an upgrade sends to the new one, so that it can resume where the old one stopped.
 package struct PassedState: Equatable, Sendable, BinaryCodable {
     package var continuation: Continuation?
-    /// The node knew a leader and, as one, had a quorum.
+    /// Whether the node knew a leader before the upgrade or, if it was the leader itself, had a quorum.
     package var hadQuorum: Bool
     package var hasNotices: Bool
     package var watch: GuardWatch?

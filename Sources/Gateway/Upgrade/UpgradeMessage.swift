@@ -2,9 +2,9 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What two processes of a node say to each other while one takes the other's place, each in one datagram.
+/// A message between the old and the new process during a binary upgrade. Each message is one datagram.
 package enum UpgradeMessage: Equatable, Sendable {
-    // Of the new process.
+    // The new process sends these messages.
     case hello(pid: Int32)
     case prepared(version: String)
     case refused(String)
@@ -12,22 +12,25 @@ package enum UpgradeMessage: Equatable, Sendable {
     case serves
     case proven
 
-    // Of the former one.
+    // The old process sends these messages.
     case offer(UpgradeOffer)
-    /// Sockets that listen on this address come along, one for each worker at the most.
+    /// Passes the sockets that listen on this address as attached descriptors, at most one per worker.
     case listeners(SocketAddress)
-    /// The lock of the data directory, the sockets of Raft and of the admin API come along, then that on which guards are
-    /// heard if there is one, then those of `PassedGuard` if there is a guard.
+    /// Passes the state to resume from. The attached descriptors are, in order: the data directory lock, the Raft and
+    /// admin sockets, the socket for guard notices if there is one, and those of `PassedGuard` if there is a guard.
     case state(PassedState)
-    /// Connections of clients come along, with what was received of each and not used.
+    /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
+    /// yet.
     case connections(unread: [[UInt8]])
 
-    /// Raised with every change of a message: processes that do not understand each other stay as they are.
+    /// The protocol version, which must be incremented whenever a message changes. If the two processes' versions
+    /// differ, the upgrade is aborted.
     private static let version: UInt8 = 2
 
     package enum Limit {
         static let text = 4096
-        /// Received bytes of all connections of one message, beside what a single one has.
+        /// The limit on the total unprocessed bytes in one `connections` message. The last connection in a message may
+        /// exceed it.
         package static let unread = 32 << 10
     }
 

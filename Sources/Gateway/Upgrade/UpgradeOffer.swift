@@ -2,12 +2,13 @@ import Posix
 import Raft
 import VirtualIP
 
-/// The old process sends this offer. The new process takes over only if it is compatible with it.
+/// The settings that the old process sends at the start of an upgrade. The new process takes over only if it is
+/// compatible with them.
 package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
-    /// What no other process of the node can change, each with its name in the node file.
+    /// The settings that an upgrade cannot change, each with its key in the node file.
     package var fixed: [Setting]
     package var workers: UInt32
-    /// `GuardOrder.version` of the guard that is handed over; 0 for none.
+    /// The `GuardOrder.version` of the guard that the new process inherits, or 0 if there is no guard.
     package var guardVersion: UInt8
 
     package struct Setting: Equatable, Sendable {
@@ -27,7 +28,8 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
         self.guardVersion = guardVersion
     }
 
-    /// Why a process that would offer `own` can not take this one up; nil when it can.
+    /// Returns the reason why a process with the settings `newOffer` cannot take over from the sender of this offer, or
+    /// nil if it can.
     package func obstacle(for own: UpgradeOffer) -> String? {
         for setting in fixed where !own.fixed.contains(setting) {
             return "the node file has another \(setting.name) than the running node (\(setting.value)), which takes a "

@@ -1,36 +1,37 @@
 import Posix
 
-/// Decides what the process does that another one is to replace: events in, actions out.
+/// The state machine of the old process during a binary upgrade. It consumes events and returns actions.
 ///
-/// Up to `suspend` nothing has changed, and whatever goes wrong ends the new process and nothing else. After it the
-/// former process does not run consensus any more; a new process that fails then is replaced by one of the former
-/// program, which gets the same. That may go on with the lease only as long as no other process has begun to.
+/// Before `suspend`, nothing has changed, and any failure only kills the new process. Afterwards the old process no
+/// longer runs consensus, so a new process that fails is replaced by a fresh process of the previous binary, which
+/// receives the same state. That process may continue the lease only if no other process has started consensus in the
+/// meantime.
 package struct UpgradeSequence: Sendable {
     package enum Candidate: Equatable, Sendable {
         case new
-        /// A process of the program that has run so far.
+        /// A fresh process of the binary that was running before the upgrade, which is started to roll back.
         case former
     }
 
     package enum Event: Sendable {
         case started
         case notStarted(String)
-        /// It has read its configuration and is ready to take over.
+        /// The new process has read its configuration and is ready to take over.
         case prepared(version: String)
         case refused(String)
-        /// The cluster waits for this node as long as it takes, or does not have to.
+        /// The cluster has agreed to wait while this node pauses for the switch, or does not need to wait.
         case granted
         case notGranted(String)
         case suspended
-        /// Consensus could not be brought to its end; the node is about to stop.
+        /// Consensus or the new process could not be stopped, and the node is about to exit.
         case broken(String)
-        /// It runs consensus from now on.
+        /// The new process runs consensus from now on.
         case begins
         case serves
-        /// It has served for a while.
+        /// The new process has served clients long enough to be considered stable.
         case proven
         case ended
-        /// `deadline` has passed.
+        /// The `deadline` of the current stage has passed.
         case timeIsOver
     }
 
@@ -38,7 +39,8 @@ package struct UpgradeSequence: Sendable {
         case start(Candidate)
         case askForTime
         case suspend
-        /// `continuing`: from where this process was suspended.
+        /// Sends the state and sockets to the new process. If `continuing` is true, it resumes consensus from where
+        /// this process was suspended.
         case give(continuing: Bool)
         case leaveToNewProcess
         case kill
@@ -47,18 +49,18 @@ package struct UpgradeSequence: Sendable {
 
     package enum Outcome: Equatable, Sendable {
         case upgraded(version: String)
-        /// Everything is as it was.
+        /// The upgrade failed before anything changed, and the old process keeps running.
         case kept(because: String)
-        /// A new process of the former program has taken over.
+        /// The upgrade failed, and a fresh process of the previous binary has taken over.
         case restored(because: String)
-        /// No process serves as a member of the cluster.
+        /// Neither the upgrade nor a rollback succeeded, so no process serves as this cluster member.
         case failed(because: String)
     }
 
     private enum Stage: Equatable, Sendable {
         case starting, preparing, asking, suspending, switching, proving, over
 
-        /// What the candidate did not do in time.
+        /// The step that the new process failed to complete in this stage, for use in a timeout message.
         var description: String {
             switch self {
             case .starting, .preparing: "start"
@@ -70,36 +72,37 @@ package struct UpgradeSequence: Sendable {
     }
 
     package enum Limit {
-        /// From its start until it is ready.
+        /// The time allowed from starting the new process until it is ready to take over.
         package static let preparing = Nanoseconds.seconds(8)
         package static let asking = Nanoseconds.seconds(4)
         package static let switching = Nanoseconds.seconds(5)
-        /// Twice what it serves before it says that it is proven.
+        /// The time allowed for the new process to report that it is stable, which it does after serving for half this
+        /// long.
         package static let proving = Nanoseconds.seconds(4)
     }
 
     private var stage = Stage.starting
     private var candidate = Candidate.new
     private var version = ""
-    /// This process has been suspended.
+    /// Whether this process has stopped running consensus.
     private var isSuspended = false
-    /// Another process has run consensus since.
+    /// Whether another process has run consensus since this one was suspended.
     private var hasBegun = false
     private var reason = ""
-    /// When `timeIsOver` is due.
+    /// The time at which the caller must deliver the `timedOut` event.
     package private(set) var deadline = Instant.distantFuture
 
     package init() {}
 
     package var isOver: Bool { stage == .over }
 
-    /// The first actions.
     package mutating func begin() -> [Action] { [.start(.new)] }
 
     package mutating func take(_ event: Event, at now: Instant) -> [Action] {
         switch (stage, event) {
         case (.over, _): return []
-        // An installation keeps disks busy. A promise that reached the disk too late is given at once the next time.
+        // Installing a package keeps disks busy, so retry. A voter whose promise reached its disk too late grants the
+        // next request immediately.
         case (.asking, .notGranted) where now < deadline: return [.askForTime]
         case (_, .refused(let why)), (_, .notStarted(let why)), (_, .notGranted(let why)): return fail(why)
         case (_, .broken(let why)):

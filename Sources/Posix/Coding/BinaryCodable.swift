@@ -1,4 +1,4 @@
-/// A value with a binary form: on disk, in the log, and between nodes.
+/// A value with a binary encoding, as used on disk, in the Raft log and between nodes.
 package protocol BinaryCodable {
     init(from reader: inout BinaryReader) throws(DecodingFault)
     func write(to writer: inout BinaryWriter)

@@ -1,13 +1,14 @@
-/// Reads what `BinaryWriter` wrote; any other bytes give a `DecodingFault`, never a trap or a huge allocation.
+/// Decodes the output of `BinaryWriter`. Malformed input throws a `BinaryDecodingError` and never causes a trap or a
+/// huge allocation.
 package struct BinaryReader {
     @usableFromInline let bytes: [UInt8]
-    /// Where the next read begins, counted from the start of the array.
+    /// The position of the next read, counted from the start of the array.
     package internal(set) var offset: Int
     private let end: Int
-    /// Of the program that wrote the bytes, as far as their version tells.
+    /// The feature level of the program that wrote the bytes, as far as their format version reveals it.
     package var level = FeatureLevel.released
 
-    /// Reads `range` of `bytes`, all of them without one.
+    /// Creates a reader for `range` of `bytes`, or for all of them if `range` is nil.
     package init(_ bytes: [UInt8], in range: Range<Int>? = nil) {
         self.bytes = bytes
         offset = range?.lowerBound ?? 0
@@ -18,7 +19,7 @@ package struct BinaryReader {
     package var remaining: Int { end - offset }
     package var isAtEnd: Bool { remaining == 0 }
 
-    /// Where so many bytes begin, which are read with that.
+    /// Consumes `count` bytes and returns the offset of the first one.
     @usableFromInline
     mutating func take(_ count: Int) throws(DecodingFault) -> Int {
         guard count <= remaining else { throw .truncated(offset: end) }
@@ -36,7 +37,7 @@ package struct BinaryReader {
         }
     }
 
-    /// A number up to `limit`, which `what` names in faults.
+    /// Reads a 64-bit number that must not exceed `limit`. Errors refer to it as `label`.
     package mutating func read(upTo limit: UInt64, _ what: String) throws(DecodingFault) -> UInt64 {
         let start = offset
         let value = try read(UInt64.self)
@@ -55,7 +56,7 @@ package struct BinaryReader {
         try Value(from: &self)
     }
 
-    /// `what` names the text in faults; `limit` is in bytes.
+    /// Reads a length-prefixed UTF-8 string of at most `limit` bytes. Errors refer to it as `label`.
     package mutating func readText(_ what: String, limit: Int) throws(DecodingFault) -> String {
         let count = try readCount(what, limit: limit, DecodingFault.tooLong)
         let start = offset
@@ -66,7 +67,7 @@ package struct BinaryReader {
         return text
     }
 
-    /// `what` names the bytes in faults.
+    /// Reads a length-prefixed array of at most `limit` bytes. Errors refer to it as `label`.
     package mutating func readBytes(_ what: String, limit: Int) throws(DecodingFault) -> [UInt8] {
         try readRaw(try readCount(what, limit: limit, DecodingFault.tooLong))
     }
@@ -76,7 +77,7 @@ package struct BinaryReader {
         return Array(bytes[start..<start + count])
     }
 
-    /// `limit` is in elements.
+    /// Reads a count-prefixed list of at most `limit` elements.
     @inlinable
     package mutating func readList<Element>(
         _ what: String, limit: Int, _ element: (inout BinaryReader) throws(DecodingFault) -> Element
@@ -120,7 +121,8 @@ package struct BinaryReader {
         guard isAtEnd else { throw .trailingBytes(offset: offset) }
     }
 
-    /// A length that both the limit and the rest of the bytes allow: an element takes at least one byte.
+    /// Reads a length prefix and checks it against both `limit` and the remaining input, since every element takes at
+    /// least one byte.
     @usableFromInline
     mutating func readCount(
         _ what: String, limit: Int, _ excess: (String, Int, Int) -> DecodingFault

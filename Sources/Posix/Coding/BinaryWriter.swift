@@ -1,7 +1,7 @@
-/// Builds a binary form: integers little-endian, texts and lists after their 32-bit length.
+/// Builds a binary encoding. Integers are little-endian, and strings and lists have a 32-bit length prefix.
 package struct BinaryWriter {
     @usableFromInline var content: [UInt8] = []
-    /// For whom is written: what came later than this level is left out.
+    /// The feature level that readers must understand. Fields that were added in later levels are omitted.
     package var level = FeatureLevel.released
 
     package init(reserving capacity: Int = 0) { content.reserveCapacity(capacity) }
@@ -18,7 +18,7 @@ package struct BinaryWriter {
 
     package mutating func write(_ text: String) { write(bytes: text.utf8) }
 
-    /// Their number as 32 bits, then the bytes.
+    /// Writes the byte count as 32 bits, followed by the bytes.
     @inlinable
     package mutating func write(bytes: some Collection<UInt8>) {
         write(UInt32(bytes.count))
@@ -50,7 +50,7 @@ package struct BinaryWriter {
         if let value { write(value) }
     }
 
-    /// Overwrites four bytes written before, for a length or a checksum known only at the end.
+    /// Overwrites four bytes that were already written, to fill in a length or checksum that is only known at the end.
     package mutating func patch(_ value: UInt32, at offset: Int) {
         withUnsafeBytes(of: value.littleEndian) { source in
             for (step, byte) in source.enumerated() { content[offset + step] = byte }

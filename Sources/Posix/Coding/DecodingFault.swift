@@ -1,18 +1,18 @@
-/// Why bytes are not what they should be, and where.
+/// Describes why binary input could not be decoded, and at which byte.
 package enum DecodingFault: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Written by a newer version of gwnode.
+    /// The input was written by a newer version of gwnode.
     case unknownVersion(UInt8)
     case unknownLevel(UInt8)
     case truncated(offset: Int)
     case invalid(what: String, offset: Int)
-    /// What would have been right there.
+    /// The input at this offset is wrong. `expected` describes what would have been valid.
     case unexpected(at: Int, expected: String)
-    /// The limit is in bytes.
+    /// A string or byte array is longer than `limit` bytes.
     case tooLong(what: String, limit: Int, offset: Int)
     case tooMany(what: String, limit: Int, offset: Int)
     case trailingBytes(offset: Int)
 
-    /// Of the first byte that is wrong.
+    /// The offset of the first invalid byte.
     package var offset: Int {
         switch self {
         case .unknownVersion, .unknownLevel: 0

@@ -1,10 +1,10 @@
-/// What all nodes of a cluster can read: log entries, snapshots, and keys of the gateway file.
+/// Identifies the formats that all nodes of a cluster can read: log entries, snapshots and keys of the gateway file.
 ///
-/// The cluster's level is part of its replicated state. It rises only when a change of the operator's needs it, and only
-/// when every member runs a program that knows it. Until then everything is written as before, so that each node can go
-/// back to the former program. `docs/formats.md` says which formats belong to which level.
+/// The cluster's level is part of the replicated state. It rises only when an operator's change requires it and every
+/// member runs a version that supports it. Until then all data is written in the old formats, so that any node can be
+/// downgraded. `docs/formats.md` lists the formats of each level.
 package enum FeatureLevel: UInt8, Hashable, Sendable, Comparable, CaseIterable {
-    /// Of programs that do not speak of levels.
+    /// The level of versions that predate feature levels.
     case released = 1
     case second = 2
     case third = 3

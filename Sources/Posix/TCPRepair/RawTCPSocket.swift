@@ -1,16 +1,16 @@
 import CLinux
 import Glibc
 
-/// Sends TCP segments from an address of this machine, and hears all that arrive for it, beside the kernel's own TCP. It
-/// needs CAP_NET_RAW and never waits.
+/// A non-blocking raw socket that sends TCP segments from a local address and receives a copy of all segments for that
+/// address, alongside the kernel's TCP stack. Requires CAP_NET_RAW.
 package final class RawTCPSocket {
-    /// Of what waits to be read; the kernel counts more for a segment than it has bytes.
+    /// The size of the receive buffer. The kernel charges more for each segment than its length.
     private static let bufferBytes = 8 << 20
 
     package let local: IPAddress
     private let descriptor: FileDescriptor
 
-    /// - Parameter hears: Otherwise it sends, and nothing that arrives waits in it.
+    /// - Parameter receives: If false, the socket is send-only and drops all incoming segments.
     package init(at local: IPAddress, hears: Bool = true) throws(SystemError) {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(local.isIPv4 ? AF_INET : AF_INET6, type, Int32(IPPROTO_TCP))
@@ -29,15 +29,17 @@ package final class RawTCPSocket {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// What can not be sent is lost, like anything on a network.
+    /// Sends a TCP segment. Errors are ignored and treated like packet loss.
     package func send(_ segment: [UInt8], to peer: IPAddress) {
         _ = SocketAddress(ip: peer, port: 0).withSockaddr { address, length in
             sendto(descriptor.raw, segment, segment.count, Int32(MSG_DONTWAIT) | Int32(MSG_NOSIGNAL), address, length)
         }
     }
 
-    /// The next segment: how many bytes it has in all, and who sent it. `buffer` is filled with its beginning, from its
-    /// TCP header on. Nil when there is none; a packet that is none has no bytes.
+    /// Reads as much of the next packet as fits into `buffer`.
+    ///
+    /// - Returns: The range of `buffer` that holds the TCP segment, the segment's full length and its sender, or nil if
+    ///   no packet is waiting. The range is empty for a malformed packet.
     package func receive(_ buffer: inout [UInt8]) -> (bytes: Range<Int>, total: Int, peer: IPAddress)? {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
@@ -49,7 +51,7 @@ package final class RawTCPSocket {
             }
         }
         guard count >= 0, let peer = SocketAddress(storage)?.ip else { return nil }
-        // The kernel hands IPv4 packets over with their header, and IPv6 ones without.
+        // A raw socket delivers IPv4 packets with their IP header and IPv6 packets without it.
         let header = local.isIPv4 && count > 0 ? Int(buffer[0] & 0xf) * 4 : 0
         guard header <= min(count, buffer.count) else { return (0..<0, 0, peer) }
         return (header..<min(count, buffer.count), count - header, peer)

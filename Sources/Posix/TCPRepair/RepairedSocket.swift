@@ -1,14 +1,14 @@
 import CLinux
 import Glibc
 
-/// A TCP socket under repair (TCP_REPAIR, needs CAP_NET_ADMIN): the kernel sends nothing for it by itself, and closing it
-/// tells the peer nothing.
+/// A TCP socket in repair mode (TCP_REPAIR, requires CAP_NET_ADMIN). The kernel sends nothing on it, and closing it
+/// does not notify the peer.
 ///
-/// The order of the calls is that of the kernel's own rules (net/ipv4/tcp.c): addresses and sequence numbers before the
-/// connect, options and queues after it, windows last.
+/// The kernel dictates the order of the calls (net/ipv4/tcp.c): addresses and sequence numbers before `connect`,
+/// options and queues after it, and windows last.
 package final class RepairedSocket {
     private enum Queue: Int32 {
-        // TCP_RECV_QUEUE and TCP_SEND_QUEUE.
+        // The raw values are TCP_RECV_QUEUE and TCP_SEND_QUEUE.
         case receive = 1
         case send = 2
     }
@@ -17,10 +17,11 @@ package final class RepairedSocket {
 
     package let image: TCPConnectionImage
     private var descriptor: FileDescriptor?
-    /// What a restored connection had not sent; under repair it would count as sent.
+    /// The bytes that a restored connection had not sent yet. They are written after repair mode ends, because in
+    /// repair mode they would count as sent.
     private let unsent: ArraySlice<UInt8>
 
-    /// Why this process can not repair sockets; nil if it can.
+    /// Returns the error that prevents this process from using TCP repair mode, or nil if the mode is available.
     package static func obstacle() -> SystemError? {
         do throws(SystemError) {
             let probe = try Socket.open(family: AF_INET)
@@ -32,8 +33,9 @@ package final class RepairedSocket {
         }
     }
 
-    /// Takes a connection out of this kernel's hands. Nothing more must arrive for it: what is acknowledged after this is
-    /// lost. Fails, and closes it silently, when it is not established both ways.
+    /// Puts a connection into repair mode and captures its state. The caller must already have blocked incoming
+    /// packets, because data that is acknowledged after the capture is lost. Throws, and closes the socket silently,
+    /// unless the connection is in the ESTABLISHED state.
     package init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
         let raw = descriptor.raw
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
@@ -59,8 +61,8 @@ package final class RepairedSocket {
         self.descriptor = consume descriptor
     }
 
-    /// Makes the connection here. Its address need not be this machine's yet. Before `resume` nothing is sent, and what
-    /// arrives is dropped, for the connection is not whole.
+    /// Recreates a captured connection in this kernel. The local address need not be assigned to this machine yet.
+    /// Until `resume`, nothing is sent and incoming packets are dropped, because the connection's state is incomplete.
     package init(restoring image: TCPConnectionImage) throws(SystemError) {
         let socket = try Socket.open(family: image.local.family)
         let raw = socket.raw
@@ -88,8 +90,8 @@ package final class RepairedSocket {
         descriptor = consume socket
     }
 
-    /// The connection goes on, here. Where the peer has not acknowledged everything, it is asked at once what it has.
-    /// To be called once.
+    /// Leaves repair mode so that the connection continues on this machine. If there is unacknowledged data, a window
+    /// probe immediately asks the peer what it has received. Call this at most once.
     package func resume() throws(SystemError) -> FileDescriptor {
         guard let socket = descriptor.take() else { preconditionFailure("resumed twice") }
         let raw = socket.raw
@@ -102,23 +104,24 @@ package final class RepairedSocket {
         return socket
     }
 
-    /// The connection ends here, for all who have a descriptor of it, and the peer is told nothing.
+    /// Destroys the connection without notifying the peer, even if other descriptors refer to it.
     package func abandon() {
         guard let socket = descriptor.take() else { return }
         Self.abandon(socket.raw)
     }
 
-    /// What the kernel tells of a connection only under repair.
+    /// The parts of a TCP connection's state that the kernel only reveals in repair mode.
     package struct Position: Sendable {
-        /// The next sequence numbers.
+        /// The next sequence number to send.
         package var send: UInt32
         package var receive: UInt32
-        /// Of its clock for time stamps.
+        /// The current value of the connection's TCP timestamp clock.
         package var timestamp: UInt32
         package var maximumSegmentSize: UInt32
     }
 
-    /// Of a connection that goes on in this kernel. To be asked only while nothing is to be sent.
+    /// Reads the sequence state of a live connection by briefly entering repair mode. Call this only while there is
+    /// nothing to send.
     package static func position(of raw: Int32) throws(SystemError) -> Position {
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
@@ -128,20 +131,21 @@ package final class RepairedSocket {
             maximumSegmentSize: UInt32(clamping: try get(raw, TCP_MAXSEG, Int32(0))))
     }
 
-    /// Ends a connection for all who have a descriptor of it, and tells the peer nothing.
+    /// Destroys the connection of `raw` without notifying the peer, even if other descriptors refer to it.
     package static func abandon(_ raw: Int32) {
         try? Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
         Socket.abort(raw)
     }
 
-    /// The end of the repair takes away what lets other sockets listen on the port.
+    /// Leaves repair mode. Doing so clears the socket's address reuse flag, so the reuse options are set again to let
+    /// other sockets listen on the port.
     private static func endRepair(_ raw: Int32, _ mode: Int32) throws(SystemError) {
         try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, mode)
         try Socket.set(raw, SOL_SOCKET, SO_REUSEADDR, 1)
         try Socket.set(raw, SOL_SOCKET, SO_REUSEPORT, 1)
     }
 
-    // Taking out.
+    // MARK: Capture
 
     private static func information(_ raw: Int32) throws(SystemError) -> tcp_info {
         var information = tcp_info()
@@ -164,7 +168,7 @@ package final class RepairedSocket {
             timestamp: has(TCPI_OPT_TIMESTAMPS) ? try get(raw, TCP_TIMESTAMP, UInt32(0)) : nil)
     }
 
-    /// The sequence number behind the queue, and its bytes.
+    /// Returns the sequence number that follows the last byte of `queue`, and the bytes in the queue.
     private static func contents(
         of queue: Queue, _ raw: Int32, count: Int
     ) throws(SystemError) -> (UInt32, [UInt8]) {
@@ -188,11 +192,11 @@ package final class RepairedSocket {
         return Int(count)
     }
 
-    // Putting in.
+    // MARK: Restore
 
     private static func heedArrivals(_ raw: Int32) throws(SystemError) {
         do throws(SystemError) { try Socket.set(raw, SOL_SOCKET, SO_DETACH_FILTER, 0) } catch {
-            // One that was taken out of this kernel has none.
+            // A socket that was captured on this machine has no filter to detach.
             if error.code != ENOENT { throw error }
         }
     }
@@ -202,8 +206,9 @@ package final class RepairedSocket {
         try set(raw, TCP_QUEUE_SEQ, sequence)
     }
 
-    /// The connect sizes segments by this. What the repair says of them later is noted and not used until the path changes,
-    /// and they would have the 536 bytes of who says nothing (RFC 9293, section 3.7.1).
+    /// Sets the MSS, which `connect` uses to size segments. An MSS that is set later through the repair options only
+    /// takes effect when the path changes, so segments would have the default size of 536 bytes (RFC 9293 section
+    /// 3.7.1).
     private static func limitSegments(_ raw: Int32, to bytes: UInt32) throws(SystemError) {
         let accepted: ClosedRange<UInt32> = 88...32767
         try Socket.set(
@@ -211,7 +216,8 @@ package final class RepairedSocket {
     }
 
     private static func set(_ options: TCPConnectionImage.Options, _ raw: Int32) throws(SystemError) {
-        // Where nothing was agreed that has to be said, too: the connect chose a scale to offer, and would use it.
+        // Set the window scales even if scaling was not negotiated. Otherwise the socket would use the scale that
+        // `connect` chose to offer.
         let scales = options.windowScales ?? TCPConnectionImage.WindowScales(sending: 0, receiving: 0)
         var list = [
             tcp_repair_opt(opt_code: UInt32(TCPOPT_MAXSEG), opt_val: options.maximumSegmentSize),
@@ -236,7 +242,7 @@ package final class RepairedSocket {
         try write(bytes, raw)
     }
 
-    /// All or nothing: the socket's buffers are enlarged where they have to be.
+    /// Writes all of `bytes` or throws. The socket buffers are enlarged if necessary.
     private static func write(_ bytes: ArraySlice<UInt8>, _ raw: Int32) throws(SystemError) {
         let piece = 32 << 10
         if bytes.count > piece {

@@ -1,18 +1,17 @@
-/// What a kernel has to know of an established TCP connection to go on with it in place of another kernel.
+/// The state that a kernel needs in order to continue an established TCP connection from another kernel.
 ///
-/// Taken by `RepairedSocket.capture` and brought back to life by `RepairedSocket.restore`. Sequence numbers are those
-/// of RFC 9293, and go round.
+/// `TCPRepairSocket` captures and restores it. Sequence numbers follow RFC 9293 and wrap around.
 package struct TCPConnectionImage: Equatable, Sendable {
-    /// Bytes of either direction that are carried along; a connection with more is not moved.
+    /// The maximum number of queued bytes in each direction. A connection with more is not migrated.
     package static let queueLimit = 1 << 20
 
-    /// What the two ends agreed on in their handshake.
     package struct Options: Hashable, Sendable {
         package var maximumSegmentSize: UInt32
-        /// Nil where window scaling (RFC 7323) was not agreed on.
+        /// The window scale factors (RFC 7323), or nil if scaling was not negotiated.
         package var windowScales: WindowScales?
         package var hasSelectiveAcknowledgements: Bool
-        /// Our clock for time stamps (RFC 7323) as it stood at the capture; nil where there are none.
+        /// The value of the local timestamp clock (RFC 7323) at the time of the capture, or nil if timestamps were not
+        /// negotiated.
         package var timestamp: UInt32?
 
         package init(
@@ -26,7 +25,7 @@ package struct TCPConnectionImage: Equatable, Sendable {
         }
     }
 
-    /// Shifts of the windows that are sent and received, 0 to 14.
+    /// The shift counts of the send and receive windows, each from 0 to 14.
     package struct WindowScales: Hashable, Sendable {
         package var sending: UInt8
         package var receiving: UInt8
@@ -37,7 +36,7 @@ package struct TCPConnectionImage: Equatable, Sendable {
         }
     }
 
-    /// As `struct tcp_repair_window` of the kernel names them.
+    /// The window state of a connection. The fields mirror the kernel's `struct tcp_repair_window`.
     package struct Windows: Equatable, Sendable {
         package var sendWL1: UInt32
         package var send: UInt32
@@ -58,14 +57,14 @@ package struct TCPConnectionImage: Equatable, Sendable {
     package var peer: SocketAddress
     package var options: Options
     package var windows: Windows
-    /// Of the first byte of `unacknowledged`.
+    /// The sequence number of the first byte of `unacknowledged`.
     package var sendSequence: UInt32
     package var unacknowledged: [UInt8]
-    /// How many bytes at the end of `unacknowledged` were never sent.
+    /// The number of bytes at the end of `unacknowledged` that were never sent.
     package var unsentCount: Int
-    /// Of the first byte of `unread`.
+    /// The sequence number of the first byte of `unread`.
     package var receiveSequence: UInt32
-    /// What the peer knows to have arrived and no program has used.
+    /// The bytes that were acknowledged to the peer but not yet consumed by the application.
     package var unread: [UInt8]
 
     package init(
@@ -83,7 +82,7 @@ package struct TCPConnectionImage: Equatable, Sendable {
         self.unread = unread
     }
 
-    /// Puts bytes that a program took from the socket, and did not use, back in front of the others.
+    /// Returns bytes that the application read from the socket but did not process to the front of `unread`.
     package mutating func putBack(_ bytes: [UInt8]) {
         unread = bytes + unread
         receiveSequence &-= UInt32(bytes.count)

@@ -1,5 +1,6 @@
 extension String {
-    /// The longest beginning that fits, in whole scalars: a text for people must not make a command unreadable.
+    /// Returns the longest prefix of whole Unicode scalars that fits into `limit` UTF-8 bytes. This keeps free-form
+    /// text within the limits that the decoder of a replicated command enforces.
     package func cutOff(atBytes limit: Int) -> String {
         if utf8.count <= limit { return self }
         var end = utf8.index(startIndex, offsetBy: limit)

@@ -1,8 +1,9 @@
 import CLinux
 
-/// CRC32C (Castagnoli), the checksum of every record on disk and every frame on the wire.
+/// CRC32C (Castagnoli), which protects every record on disk and every frame on the wire.
 package enum Checksum {
-    /// `seed` makes checksums that only those who know it can produce on purpose.
+    /// Returns the CRC32C of `range` of `bytes`. With a secret `seed`, only code that knows the seed can deliberately
+    /// produce a matching checksum.
     package static func of(_ bytes: [UInt8], in range: Range<Int>? = nil, seed: UInt32 = 0) -> UInt32 {
         let range = range ?? 0..<bytes.count
         precondition(range.upperBound <= bytes.count, "the range lies within the bytes")

@@ -1,16 +1,18 @@
 import Posix
 
-/// The binary form of Raft's vocabulary, shared by the write-ahead log, snapshot files and the wire.
+/// The limits of the binary encoding of Raft values, which the write-ahead log, snapshot files and the wire protocol
+/// share.
 ///
-/// What is read is bounded so that the arithmetic of the core can not overflow on numbers a peer made up.
+/// Decoded numbers are bounded so that a peer cannot make the core's arithmetic overflow with forged values.
 package enum CodingLimit {
-    /// No cluster counts terms, indexes or node ids this far: a million a second for a hundred thousand years.
+    /// The bound on log indexes, node IDs and similar counters. At a million per second, reaching it takes a hundred
+    /// thousand years.
     package static let largestNumber: UInt64 = 1 << 62
-    /// Terms have room beyond, for clusters that a wrong number has taken that far: their elections have to go on.
+    /// The bound on terms. It exceeds `maxNumber` so that a cluster can still hold elections after a bogus term has
+    /// pushed it that far.
     package static let largestTerm: UInt64 = 1 << 63
-    /// The largest command, and so the largest payload of an entry.
     package static let commandBytes = 4 << 20
-    /// Members of one list of a membership.
+    /// The maximum number of nodes in each list of a `Membership`.
     package static let members = 64
 }
 
@@ -19,7 +21,7 @@ extension BinaryWriter {
     package mutating func write(_ index: LogIndex) { write(index.number) }
     package mutating func write(_ node: NodeID) { write(node.number) }
 
-    /// 0 stands for none: node ids begin at 1.
+    /// Writes nil as 0, which is unambiguous because node IDs start at 1.
     package mutating func write(_ node: NodeID?) { write(node?.number ?? 0) }
 
     package mutating func write(_ position: LogPosition) {

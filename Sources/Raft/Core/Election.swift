@@ -1,6 +1,6 @@
 import Posix
 
-/// An attempt to become leader.
+/// The state of one pre-vote or vote round in which this node tries to become leader.
 struct Campaign: Hashable, Sendable {
     enum Kind: Hashable, Sendable {
         case preVote
@@ -8,23 +8,23 @@ struct Campaign: Hashable, Sendable {
     }
 
     var kind: Kind
-    /// Tells the replies to this attempt from those to others.
+    /// A random ID that distinguishes replies to this campaign from replies to earlier ones.
     var attempt: UInt64
-    /// Who granted, each counted once, this node included once its own vote is durable.
+    /// The voters that have granted their vote. The local node is included once its own vote is durable.
     var granted: Set<NodeID> = []
-    /// When the voters that have not answered are asked again.
+    /// The time at which the request is resent to voters that have not granted their vote.
     var retryAt: Instant
-    /// When, as far as the granting voters know, no other leader can hold a lease any more.
+    /// The time after which no earlier leader can still hold a lease, according to the granting voters.
     var leaseFreeAt = Instant.zero
-    /// The newest term that a granting voter led or heard a leader of; nil once one of them may have forgotten a leader
-    /// whose grants are not over yet.
+    /// The newest term in which a granting voter was leader or heard from one. Nil if one of the voters restarted so
+    /// recently that it may have forgotten a leader whose grants are still valid.
     var newestLed: Term? = .zero
 }
 
-/// Campaigns and votes (Raft paper, section 5.2; pre-vote: dissertation, section 9.6).
+/// Leader election (Raft paper section 5.2) with pre-vote (Raft thesis section 9.6).
 extension Raft {
-    /// A voter, also one whose removal is not known to be committed: the others may need its log to commit it
-    /// (dissertation, section 4.2.2).
+    /// Whether this node may start an election. A removed voter may do so until it knows that its removal is committed,
+    /// because the others may need its log to commit that entry (Raft thesis section 4.2.2).
     var mayCampaign: Bool { log.givesVote(to: id, from: commit) }
 
     mutating func tickElection() {
@@ -33,7 +33,7 @@ extension Raft {
             if writes.durableHardState == hardState {
                 startPreVote()
             } else {
-                // A disk that has not written the last vote yet would only make terms pass by.
+                // The last vote is not durable yet. Campaigning with a disk that slow would only drive up the term.
                 electionDeadline = drawElectionDeadline()
             }
         } else if let campaign, now >= campaign.retryAt {
@@ -41,10 +41,11 @@ extension Raft {
         }
     }
 
-    /// Adopts `term`, which is the present or a newer one, and gives up any leadership or campaign.
+    /// Adopts `term`, which is the current term or a newer one, and ends any leadership or campaign.
     mutating func becomeFollower(in term: Term, of leader: NodeID?) {
         if leadership != nil || campaign != nil {
-            // The next leader counts on it: see `Leadership.formerLeader`.
+            // The next leader relies on a former leader dropping its borrowed resources. See
+            // `LeaderState.formerLeader`.
             if leadership != nil { borrowed = nil }
             leadership.map { failWaitingReads($0, leader: leader) }
             leadership = nil
@@ -73,10 +74,10 @@ extension Raft {
         requestVotes()
     }
 
-    /// Asks those who have not granted yet.
     private mutating func requestVotes() {
         guard var campaign else { return }
-        // The others get their proof of the leader's death at about the same time: asking soon again saves a timeout.
+        // The other voters get proof of the leader's death at about the same time, so a quick retry saves an election
+        // timeout.
         let isUrgent = contact.isGone && now - contact.at < timing.electionMaximum
         campaign.retryAt = now + (isUrgent ? timing.evidenceStagger / 2 : timing.heartbeat)
         self.campaign = campaign
@@ -90,7 +91,7 @@ extension Raft {
         }
     }
 
-    /// Grants without changing anything here, the election deadline included (hashicorp/raft#609).
+    /// Replies to a pre-vote without changing any local state, not even the election deadline (hashicorp/raft#609).
     mutating func handlePreVoteRequest(_ request: VoteRequest, from sender: NodeID) {
         let granted = request.term >= term && request.last >= log.last && !hearsLeader(knowing: request)
         let reply = VoteReply(term: term, attempt: request.attempt, granted: granted, contact: contactAge)
@@ -115,7 +116,7 @@ extension Raft {
         send(.voteReply(reply), to: sender)
     }
 
-    /// A vote is told once it is durable.
+    /// Sends the reply for a granted vote once the vote is durable.
     mutating func sendOwedVote() {
         guard let owed = following.owedVote, writes.durableHardState == hardState else { return }
         following.owedVote = nil
@@ -128,7 +129,7 @@ extension Raft {
         countGrant(of: sender, contact: reply.contact)
     }
 
-    /// The own vote counts once it is durable, like any other.
+    /// Counts the candidate's vote for itself once that vote is durable, as for any other voter.
     mutating func countOwnVote() {
         guard campaign?.kind == .vote, campaign?.granted.contains(id) == false else { return }
         guard writes.durableHardState == hardState else { return }
@@ -150,7 +151,7 @@ extension Raft {
         switch campaign.kind {
         case .preVote: startCampaign()
         case .vote:
-            // Without a durable own vote a crash could let this node win the same term a second time.
+            // Unless its own vote is durable, this node could crash and win the same term a second time.
             guard campaign.granted.contains(id) else { return }
             let heardNewest = contact.term != nil && contact.term == campaign.newestLed
             becomeLeader(claimableFrom: max(now, campaign.leaseFreeAt), after: heardNewest ? contact.leader : nil)
@@ -167,7 +168,8 @@ extension Raft {
         leadership?.heartbeatWanted = true
     }
 
-    /// The host has proof that the process of `node` is gone, not merely silent.
+    /// Reports that the host has proof that the process of `node` is dead, not merely silent. If `node` was the leader,
+    /// an election starts early.
     package mutating func leaderProcessGone(_ node: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard leadership == nil, contact.leader == node, !contact.isGone else { return }
@@ -176,9 +178,12 @@ extension Raft {
         campaignSoon(after: node, steps: 0)
     }
 
-    /// `node`, which led in `term`, has given up what was tied to its lease, as another process of it tells: because its
-    /// own process is gone, and the lease with it, or else by the clock alone. Then its process may believe in a longer
-    /// lease, so nothing is concluded but that a successor is wanted as soon as one may be elected.
+    /// Reports that `node`, the leader of `term`, has released everything tied to its lease, according to another
+    /// process on that node.
+    ///
+    /// If `processGone` is true, the lease died with the leader's process. Otherwise the release was triggered by the
+    /// clock alone, and the leader may still assume a longer lease. In that case the only effect is that an election
+    /// starts as soon as voters may vote.
     package mutating func leaderReleased(_ term: Term, by node: NodeID, processGone: Bool, at now: Instant) {
         advanceClock(to: now)
         guard isPlausible(term) else { return }
@@ -194,7 +199,8 @@ extension Raft {
         }
     }
 
-    /// The voters other than `node` campaign one step after the other, so that the first one wins undisturbed.
+    /// Brings the next election forward after `node` stopped leading. The other voters campaign at staggered times, so
+    /// that the first one wins without a split vote.
     mutating func campaignSoon(after node: NodeID, steps: UInt64) {
         guard campaign == nil else {
             campaign?.retryAt = now

@@ -1,15 +1,15 @@
-/// One entry of the replicated log.
 package struct Entry: Hashable, Sendable {
     package var term: Term
     package var index: LogIndex
     package var payload: Payload
 
     package enum Payload: Hashable, Sendable {
-        /// The leader's first entry of its term; committing it commits all before it (Raft paper, section 8).
+        /// A leader's first entry in its term. Committing it also commits all earlier entries (Raft paper section 8).
         case noop
-        /// Bytes that Raft does not look into.
+        /// A state machine command, which is opaque to Raft.
         case command(ProposalID, [UInt8])
-        /// Takes effect when appended, not when committed (Raft dissertation, section 4.1).
+        /// A membership change. It takes effect when it is appended, not when it is committed (Raft thesis section
+        /// 4.1).
         case membership(Membership)
     }
 
@@ -20,14 +20,15 @@ package struct Entry: Hashable, Sendable {
     }
 }
 
-/// Who votes and who only follows. Members are sorted and without duplicates.
+/// A cluster configuration: the voting and non-voting members. Each list is sorted and has no duplicates.
 package struct Membership: Hashable, Sendable {
     package var voters: [NodeID]
-    /// The voters of the old configuration while a joint change is under way, otherwise empty.
+    /// The voters of the old configuration during joint consensus. Otherwise the list is empty.
     package var outgoingVoters: [NodeID]
-    /// Follow without a vote for as long as they are members.
+    /// The members that replicate the log permanently without voting.
     package var learners: [NodeID]
-    /// Follow without a vote until they have caught up; then the leader makes voters of them.
+    /// The members that replicate the log without voting until they have caught up, when the leader promotes them to
+    /// voters.
     package var joining: [NodeID]
 
     package init(
@@ -40,11 +41,12 @@ package struct Membership: Hashable, Sendable {
     }
 }
 
-/// What must be on disk before a node answers in a term.
+/// The Raft state that must be durable before a node replies in a term.
 package struct HardState: Hashable, Sendable {
     package var term: Term
     package var vote: NodeID?
-    /// A leader of this term was promised a long lease, which may last (`LeasePromise`); zero for none.
+    /// The term whose leader was promised a long lease that may still be valid (see `LongLeasePromise`), or zero if
+    /// there is none.
     package var promised: Term
 
     package init(term: Term = .zero, vote: NodeID? = nil, promised: Term = .zero) {
@@ -54,7 +56,7 @@ package struct HardState: Hashable, Sendable {
     }
 }
 
-/// The applied state up to and with `index`, as opaque bytes.
+/// The state machine's state, as opaque bytes, after applying all entries up to and including `index`.
 package struct Snapshot: Hashable, Sendable {
     package var index: LogIndex
     package var term: Term

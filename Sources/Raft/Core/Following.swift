@@ -1,20 +1,22 @@
 import Posix
 
-/// What a node owes and knows as a follower in the present term.
+/// The volatile state of a follower in the current term, including the replies that it has yet to send.
 struct Following: Hashable, Sendable {
-    /// Through here the log is known to equal the leader's. What is committed always does (Leader Completeness).
+    /// The highest index at which the local log is known to match the leader's. Committed entries always match (Leader
+    /// Completeness).
     var matched: LogIndex
-    /// What the leader was told of it.
+    /// The highest match index that was reported to the leader.
     var acknowledged: LogIndex
-    /// The leader waits for a reply that covers this index, even if it has been told before.
+    /// The index that the next append reply must cover. The leader is waiting for that reply even if the index was
+    /// reported before.
     var owedAcknowledgement: LogIndex?
-    /// The newest round of heartbeats that was replied to.
+    /// The stamp of the newest heartbeat round that this node has replied to.
     var answered = HeartbeatStamp.never
     var owedVote: OwedVote?
-    /// When the wish for a long lease was sent that is granted once the promise is durable.
+    /// The send time of a long-lease request that will be granted as soon as the promise is durable.
     var owedGrant: Instant?
     var receiving: SnapshotReceiving?
-    /// The last snapshot that could not be taken over, and when to ask for it again.
+    /// The last snapshot that could not be installed, and the time after which it is accepted again.
     var refusedSnapshot: RefusedSnapshot?
 
     init(matched: LogIndex) {
@@ -33,9 +35,10 @@ struct RefusedSnapshot: Hashable, Sendable {
     var until: Instant
 }
 
-/// Heartbeats and appends at a follower (Raft paper, section 5.3).
+/// The follower's handling of heartbeats and AppendEntries requests (Raft paper section 5.3).
 extension Raft {
-    /// True when `sender` is the leader of this term; an outdated leader is told the newer term.
+    /// Returns true, and records the contact, if `sender` is the leader of the current term. A stale leader is notified
+    /// of the newer term.
     mutating func accepts(leaderOf term: Term, _ sender: NodeID) -> Bool {
         guard term == self.term else {
             send(.newerTerm(NewerTerm(term: self.term)), to: sender)
@@ -47,8 +50,8 @@ extension Raft {
         return true
     }
 
-    /// Replied to at once, for the leader's lease must not wait for a disk. One of a round that was replied to only
-    /// tells of a commit.
+    /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat that
+    /// repeats an acknowledged round only advances the commit index.
     mutating func handleHeartbeat(_ heartbeat: Heartbeat, from sender: NodeID) {
         guard accepts(leaderOf: heartbeat.term, sender) else { return }
         commit(through: min(heartbeat.commit, following.matched))
@@ -60,7 +63,6 @@ extension Raft {
 
     mutating func sendHeartbeatReply(to leader: NodeID) { send(.heartbeatReply(heartbeatReply), to: leader) }
 
-    /// To the newest heartbeat.
     var heartbeatReply: HeartbeatReply {
         HeartbeatReply(
             term: term, stamp: following.answered, matched: min(following.matched, writes.durable), borrower: statement)
@@ -71,7 +73,7 @@ extension Raft {
         var previous = request.previous
         var entries = request.entries[...]
         if previous.index < commit {
-            // The part that is committed here is the same at the leader, and may be compacted here.
+            // Skip the entries that are committed locally. They match the leader's log and may already be compacted.
             entries = entries.drop { $0.index <= commit }
             previous = LogPosition(term: log.term(at: commit) ?? .zero, index: commit)
             if let first = entries.first, first.index != commit.next { return }
@@ -87,8 +89,11 @@ extension Raft {
         commit(through: min(request.commit, following.matched))
     }
 
-    /// Keeps what is there already and replaces the log from the first entry that differs, never more: an older
-    /// message may arrive late. False without room for them: then nothing is changed, and they come again.
+    /// Appends `entries`, truncating the log only from the first conflicting entry, because an older message may arrive
+    /// late.
+    ///
+    /// - Returns: False if there is not enough disk space. The log is then unchanged, and the leader will resend the
+    ///   entries.
     private mutating func store(_ entries: ArraySlice<Entry>) -> Bool {
         guard let start = entries.firstIndex(where: { !log.holds($0.position) }) else { return true }
         guard hasRoom(for: entries[start...]) else { return false }
@@ -106,7 +111,7 @@ extension Raft {
         if case .command(let proposal, _) = entry.payload, proposal.node == id { fail(proposal, .superseded) }
     }
 
-    /// Tells the leader what is durable: once a turn, for all that came since.
+    /// Reports the durable match index to the leader. One reply per turn covers all appends since the previous reply.
     mutating func acknowledgeAppends() {
         guard let leader else { return }
         let durable = min(following.matched, writes.durable)
@@ -119,7 +124,8 @@ extension Raft {
 }
 
 extension AppendRequest {
-    /// Entries follow each other and `previous`, and their terms never fall and do not exceed the leader's.
+    /// Whether the entries follow `previous` without gaps, with terms that never decrease and do not exceed the
+    /// leader's term.
     fileprivate var isWellFormed: Bool {
         var last = previous
         for entry in entries {

@@ -1,20 +1,20 @@
 import Posix
 
-/// A change of leadership on purpose.
 struct Handover: Hashable, Sendable {
-    /// Nil where no other voter is left to take over.
+    /// The voter that should become leader, or nil if there is no other voter.
     var target: NodeID?
     var deadline: Instant
 }
 
-/// Transfer of leadership (dissertation, section 3.10), and stepping down, which is a transfer that waits for nobody.
+/// Leadership transfer (Raft thesis section 3.10). Stepping down is a transfer that does not wait for the target.
 ///
-/// 1. Proposals are refused until the target holds the whole log.
-/// 2. The lease is surrendered for good; the host withdraws what is tied to it and calls `leaseWithdrawn`.
-/// 3. Everyone is told that the lease is released, the target that it shall campaign, and this node follows.
+/// 1. The leader rejects proposals until the target has the complete log.
+/// 2. The leader surrenders its lease permanently. The host withdraws everything tied to it and calls `leaseWithdrawn`.
+/// 3. The leader announces the release to all peers, sends `TimeoutNow` to the target and becomes a follower.
 extension Raft {
-    /// Hands leadership to `target`, or to the voter that is closest behind. Proposals are refused meanwhile.
-    /// Ends with `Ready.surrenderedLease` at this node, or is given up after an election timeout.
+    /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
+    /// rejected meanwhile. The transfer either leads to `Ready.surrenderedLease` on this node or is aborted after an
+    /// election timeout.
     package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(TransferRefusal) {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
@@ -27,7 +27,8 @@ extension Raft {
         continueHandover()
     }
 
-    /// Gives up lease and leadership at once (shutdown, stalled disk, lost carrier). No effect at a follower.
+    /// Surrenders the lease and leadership immediately, for example on shutdown, a stalled disk or loss of the network
+    /// link. Has no effect on a follower.
     package mutating func stepDown(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, !leadership.leaseSurrendered else { return }
@@ -36,7 +37,7 @@ extension Raft {
         surrenderLease()
     }
 
-    /// Goes on once the target holds the whole log.
+    /// Surrenders the lease once the target of the transfer has the complete log.
     mutating func continueHandover() {
         guard let leadership, let target = leadership.handover?.target, !leadership.leaseSurrendered else { return }
         guard leadership.progress(of: target)?.matched == log.last.index else { return }
@@ -49,11 +50,13 @@ extension Raft {
         output.surrenderedLease = term
     }
 
-    /// What was tied to this term's lease has been withdrawn; others may be told so.
+    /// Reports that the host has withdrawn everything tied to the lease of `term`, so that the release can be announced
+    /// to the peers.
     package mutating func leaseWithdrawn(_ term: Term, at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.leaseSurrendered, term == self.term else { return }
-        // A release speaks for all earlier leases too, which only a leader that has outwaited them may do.
+        // A release also covers all earlier leases, so only a leader that has waited for them to expire may announce
+        // one.
         if now >= leadership.claimableFrom {
             releasedThrough = term
             for peer in leadership.peers { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
@@ -62,7 +65,8 @@ extension Raft {
         followOthers()
     }
 
-    /// A target that does not catch up in time ends the transfer; a surrendered lease ends the term's leadership.
+    /// Handles a transfer that has timed out. If the lease was already surrendered, this node steps down. Otherwise it
+    /// aborts the transfer and remains leader.
     mutating func endOverdue(_ handover: Handover) {
         if leadership?.leaseSurrendered == true {
             followOthers()
@@ -71,7 +75,8 @@ extension Raft {
         }
     }
 
-    /// Leaves the others the time to elect one of them.
+    /// Becomes a follower and delays this node's next campaign, so that the other voters have time to elect one of
+    /// themselves.
     private mutating func followOthers() {
         becomeFollower(in: term, of: nil)
         electionDeadline = electionDeadline + timing.electionMaximum

@@ -1,10 +1,11 @@
 import Posix
 
-/// A heartbeat that lends nothing, or the answer of a node that borrows nothing: nearly all that nodes say.
+/// A heartbeat without a grant, or a heartbeat reply without a borrower report. Nearly all traffic between nodes has
+/// this form.
 package struct PlainHeartbeat: Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
-    /// What the leader has committed; in an answer, through where the follower's log is durable and matches.
+    /// In a heartbeat, the leader's commit index. In a reply, the follower's durable match index.
     package var index: LogIndex
 
     package init(term: Term, stamp: HeartbeatStamp, index: LogIndex) {
@@ -22,30 +23,32 @@ extension HeartbeatReply {
     package init(_ plain: PlainHeartbeat) { self.init(term: plain.term, stamp: plain.stamp, matched: plain.index) }
 }
 
-/// Heartbeats that only say that their leader is there, and answers that only confirm them. They are spared the way of other
-/// messages: `tick`, `step` and `ready` would come to the same.
+/// The fast path for heartbeats and replies that only confirm liveness. It bypasses `tick`, `step` and `ready`, which
+/// would produce the same result.
 ///
-/// To be called while `ready()` has nothing to do.
+/// Call these methods only while `ready()` has no pending work.
 extension Raft {
-    /// What moves on with each heartbeat.
+    /// The parts of the core's state that advance with every heartbeat.
     package struct Pulse: Sendable {
         package var lease: Lease?
-        /// When `tick` wants to be called at the latest.
+        /// The latest time at which `tick` must be called.
         package var deadline: Instant
     }
 
-    /// Changes nothing. It is mutating so that whoever keeps the core in a class need not copy it for this.
+    /// Returns the current lease and deadline. The method changes nothing. It is `mutating` only so that a class that
+    /// stores the core need not copy it for the call.
     package mutating func pulse() -> Pulse { Pulse(lease: lease, deadline: nextDeadline) }
 
-    /// Begins the next round and hands its heartbeats out, when that is all there is to do. False otherwise: then nothing has
-    /// changed but the time.
-    /// - Parameter lease: that of the newest `pulse`.
+    /// Starts the next heartbeat round and passes its heartbeats to `send`, provided that there is no other work.
+    ///
+    /// - Parameter lease: The lease from the latest `heartbeatState()`.
+    /// - Returns: False if the regular path is needed. In that case only the clock may have advanced.
     package mutating func beat(at now: Instant, by lease: Lease?, _ send: (PlainHeartbeat, NodeID) -> Void) -> Bool {
         guard leadership?.isDue(at: now, last: log.last.index, commit: commit) == true, membership.joining.isEmpty,
             borrowed == nil, hardState.promised == .zero
         else { return false }
         advanceClock(to: now)
-        // A lease says the same of a shorter time.
+        // A valid lease implies check-quorum, because it requires acknowledgements within an even shorter time.
         guard lease.map({ self.now < $0.validUntil }) == true || hearsQuorum else { return false }
         let (term, commit, next) = (self.term, self.commit, self.now + timing.heartbeat)
         leadership?.beginRound(at: self.now, next: next) { stamp, peer in
@@ -54,7 +57,8 @@ extension Raft {
         return true
     }
 
-    /// The answer to such a heartbeat; nil for any other, which was not taken in.
+    /// Handles a heartbeat that only confirms liveness and returns the reply. Returns nil, without processing the
+    /// heartbeat, if it needs the regular path.
     package mutating func answer(
         _ heartbeat: PlainHeartbeat, from sender: NodeID, at now: Instant
     ) -> PlainHeartbeat? {
@@ -68,7 +72,8 @@ extension Raft {
         return PlainHeartbeat(term: term, stamp: heartbeat.stamp, index: min(following.matched, writes.durable))
     }
 
-    /// Whether it was such an answer; any other was not taken in.
+    /// Handles a heartbeat reply that only confirms liveness. Returns false, without processing the reply, if it needs
+    /// the regular path.
     package mutating func confirm(_ answer: PlainHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
         guard answer.term == term, plausibility.claims.isEmpty,
             leadership?.confirm(answer, from: sender, at: max(now, self.now)) == true
@@ -78,9 +83,10 @@ extension Raft {
     }
 }
 
-// All of these are mutating so that nothing is copied for them.
+// The methods in this extension are all `mutating` so that calling them does not copy the state.
 extension Leadership {
-    /// A round is due, every entry is committed, every member has it and knows, and nobody waits for anything.
+    /// Returns whether a heartbeat round is due and nothing else is pending: all entries are committed, every member
+    /// has them and knows the commit index, and no read or transfer is waiting.
     fileprivate mutating func isDue(at now: Instant, last: LogIndex, commit: LogIndex) -> Bool {
         guard now >= heartbeatDue, commit == last, handover == nil, waitingReads.isEmpty else { return false }
         for position in peers.indices where !peers[position].isAtRest(last: last, commit: commit) { return false }
@@ -106,7 +112,7 @@ extension Leadership {
 }
 
 extension Progress {
-    /// A member that is neither to be sent, nor lent, nor to be told anything.
+    /// Returns whether this member is fully up to date, is not being removed and has no loans.
     fileprivate mutating func isAtRest(last: LogIndex, commit: LogIndex) -> Bool {
         guard case .replicate = mode else { return false }
         return matched == last && sentCommit == commit && departure == nil && !lending.isActive

@@ -1,4 +1,4 @@
-/// Raft's logical clock: at most one leader is elected in a term (Raft paper, section 5.1).
+/// Raft's logical clock. At most one leader is elected in each term (Raft paper section 5.1).
 package struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
@@ -8,7 +8,7 @@ package struct Term: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String { String(number) }
 }
 
-/// A position in the log; the first entry is at 1, 0 stands for "before the first".
+/// The index of a Raft log entry. The first entry has index 1, and 0 means "before the first entry".
 package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
@@ -19,7 +19,7 @@ package struct LogIndex: Hashable, Comparable, Sendable, CustomStringConvertible
     package var description: String { String(number) }
 }
 
-/// A member of the cluster, as the operator numbers it: 1 and up.
+/// The ID of a cluster member. The operator assigns IDs, starting at 1.
 package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
@@ -27,10 +27,10 @@ package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var description: String { String(number) }
 }
 
-/// Names one proposal for ever, so that the node which made it knows it again when it is applied.
+/// Uniquely identifies a proposal, so that the proposing node recognizes it when its entry is applied.
 package struct ProposalID: Hashable, Sendable, CustomStringConvertible {
     package var node: NodeID
-    /// Drawn anew at each start of the node's process.
+    /// A random ID that is chosen each time the node's process starts.
     package var boot: UInt64
     package var sequence: UInt64
 
@@ -43,9 +43,10 @@ package struct ProposalID: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "\(node).\(boot).\(sequence)" }
 }
 
-/// Names one read for ever: a late reply to a read of an earlier process must not answer one of this.
+/// Uniquely identifies a read across restarts, so that a late reply meant for an earlier process cannot complete a read
+/// of the current one.
 package struct ReadID: Hashable, Sendable, CustomStringConvertible {
-    /// Drawn anew at each start of the node's process.
+    /// A random ID that is chosen each time the node's process starts.
     package var boot: UInt64
     package var sequence: UInt64
 
@@ -57,8 +58,8 @@ package struct ReadID: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "\(boot).\(sequence)" }
 }
 
-/// An entry's identity: two logs that hold the same position hold the same entries up to it (Log Matching,
-/// Raft paper, section 5.3). Ordered as the election restriction orders logs: by term, then by index.
+/// The term and index that identify a log entry. Two logs that contain the same position are identical up to that entry
+/// (Log Matching, Raft paper section 5.3). Positions compare by term and then by index, as in the election restriction.
 package struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var term: Term
     package var index: LogIndex

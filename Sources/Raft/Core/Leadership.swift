@@ -1,33 +1,37 @@
 import Posix
 
-/// What a node knows and does as the leader of its term.
+/// The volatile state of a leader in its term.
 struct Leadership: Hashable, Sendable {
-    /// Every other member, sorted by id, then those that were removed and are still to be told.
+    /// The replication state of all other members, sorted by ID, followed by removed members that are still being
+    /// notified of their removal.
     var peers: [Progress]
-    /// The newest round of heartbeats sent.
+    /// The stamp of the newest heartbeat round that was sent.
     var stamp = HeartbeatStamp.never
     var heartbeatDue: Instant
-    /// A round is wanted with the next `ready()`: reads wait for it, or leadership is new.
+    /// Whether the next `ready()` must send a heartbeat round, for example because reads are waiting or this node was
+    /// just elected.
     var heartbeatWanted = true
-    /// When the members have to know of the newest commit.
+    /// The deadline for sending the newest commit index to the members.
     var commitNoticeDue = Instant.distantFuture
     let electedAt: Instant
-    /// Until then an earlier leader's lease may last: nothing is committed, claimed or read.
+    /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
+    /// resources or serve reads.
     let claimableFrom: Instant
-    /// Who led before, where it is known that nobody led in between: nothing that it used is used after `claimableFrom`.
+    /// The previous leader, if it is known that no other node led in between. That node stops using all of its
+    /// resources by `claimableFrom`.
     let formerLeader: NodeID?
-    /// Nothing was granted after that by earlier leaders, or a former process of this one.
+    /// The latest time at which an earlier leader, or a previous process of this node, can have issued a grant.
     var inheritedFrom: Instant
-    /// A former process of this node led in this term until it was replaced.
+    /// Whether this process took over the term's leadership from a previous process of the same node.
     var isContinued = false
-    /// A surrendered lease is final: it does not come back in this term.
+    /// Whether the lease was surrendered. A surrendered lease is never regained in the same term.
     var leaseSurrendered = false
-    /// The no-op that begins the term. Nothing is read before it is committed (etcd#7331).
+    /// The index of the no-op entry that starts the term. No read is served before it is committed (etcd#7331).
     let firstOfTerm: LogIndex
     var uncommittedWeight: Int
     var handover: Handover?
     var longLease: LongLease?
-    /// In the order of their rounds.
+    /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
     var waitingReads: [WaitingRead] = []
 
     init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, formerLeader: NodeID?, now: Instant) {
@@ -41,7 +45,7 @@ struct Leadership: Hashable, Sendable {
         uncommittedWeight = log.entries(commit.next, through: log.last.index).reduce(0) { $0 + $1.weight }
     }
 
-    /// Of all but the next round of heartbeats.
+    /// Returns the leader's earliest deadline other than the next heartbeat round.
     func nextDeadline(now: Instant, commit: LogIndex, last: LogIndex) -> Instant {
         var deadline = commitNoticeDue
         if commit < last && claimableFrom > now { deadline = min(deadline, claimableFrom) }
@@ -54,13 +58,14 @@ struct Leadership: Hashable, Sendable {
 
     func progress(of peer: NodeID) -> Progress? { peers.first { $0.id == peer } }
 
-    /// The newest round that `node` acknowledged; the leader itself acknowledges each as it is sent.
+    /// Returns the newest heartbeat round that `node` has acknowledged. The leader implicitly acknowledges each round
+    /// that it sends.
     func acknowledged(by node: NodeID, self id: NodeID) -> HeartbeatStamp {
         node == id ? stamp : index(of: node).map { peers[$0].acknowledged } ?? .never
     }
 }
 
-/// The leader's clockwork: heartbeats, check-quorum and deadlines.
+/// The leader's timers: heartbeats, check-quorum and other deadlines.
 extension Raft {
     mutating func tickLeader() {
         forgetOldPromise()
@@ -78,8 +83,8 @@ extension Raft {
         serveWaitingReads()
     }
 
-    /// Check-quorum: whether a majority acknowledged a heartbeat sent within the shortest election timeout. A leader
-    /// that only sends, or is kept alive through others, steps down (openraft#2080).
+    /// Whether a majority acknowledged a heartbeat that was sent within the minimum election timeout (check-quorum). A
+    /// leader that can only send, or that is only reachable through other nodes, steps down (openraft#2080).
     var hearsQuorum: Bool {
         guard let leadership else { return false }
         if leadership.peers.isEmpty { return true }

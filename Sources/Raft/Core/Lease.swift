@@ -1,23 +1,26 @@
 import Posix
 
-/// The last sign of life from a leader.
+/// Records when this node last heard from a leader, and from which one.
 struct LeaderContact: Hashable, Sendable {
     var leader: NodeID?
-    /// Nil: none since the start, at which one may have been forgotten.
+    /// The leader's term, or nil if this node has not heard from a leader since it started. A restart may have erased
+    /// an earlier contact.
     var term: Term?
     var at: Instant
-    /// There is proof that this leader's process is gone.
+    /// Whether there is proof that this leader's process is dead.
     var isGone = false
 }
 
-/// Leases (dissertation, section 6.4.1, counted from the sending of heartbeats).
+/// Leader leases (Raft thesis section 6.4.1), measured from the time at which heartbeats are sent.
 ///
-/// A leader's lease ends `lease` after it sent the newest heartbeat that a majority acknowledged. Any later leader
-/// has a vote from one of that majority, whose contact is not older than that heartbeat was sent; it waits until
-/// `leaseGuard` after every granting voter's contact before it commits, claims or reads anything. So the wait, not
-/// the refusal of votes, is what keeps two leases apart; the refusal keeps a healthy leader undisturbed.
+/// A lease ends `leaseDuration` after the leader sent the newest heartbeat that a majority acknowledged. Any later
+/// leader needs a vote from that majority, and that voter's last contact is no older than the heartbeat. The new leader
+/// waits until `leaseWaitTime` after the last contact of every granting voter before it commits, claims or reads
+/// anything. It is this wait that prevents overlapping leases. Rejecting votes only protects a healthy leader from
+/// disruption.
 extension Raft {
-    /// Only at a leader that has not given it up.
+    /// The current leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered
+    /// it.
     package var lease: Lease? {
         guard let leadership, !leadership.leaseSurrendered else { return nil }
         let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) }
@@ -43,7 +46,7 @@ extension Raft {
         electionDeadline = drawElectionDeadline()
     }
 
-    /// Whether votes are refused because a leader is, or may be, alive and in possession of a lease.
+    /// Returns whether `request` must be rejected because a leader is, or may be, alive and holding a lease.
     func hearsLeader(knowing request: VoteRequest) -> Bool {
         if leadership != nil { return true }
         let released = max(releasedThrough, request.releasedThrough)
@@ -53,7 +56,8 @@ extension Raft {
         return !contact.isGone && term > released
     }
 
-    /// When the lease that a voter's contact may stand for is over; nil when it has been given up.
+    /// Returns the latest end of any lease that a voter's last leader contact may have supported, or nil if that lease
+    /// was released.
     func leaseFree(after contact: ContactAge) -> Instant? {
         let promise = contact.promised > releasedThrough ? now + contact.promisedFor : nil
         if let term = contact.term, term <= releasedThrough { return promise }

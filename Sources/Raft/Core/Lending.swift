@@ -1,6 +1,7 @@
 import Posix
 
-/// The name of something that a leader lends to one node at a time. What it stands for only the host knows.
+/// Identifies a resource, such as a virtual address, that a leader lends to one node at a time. The value is opaque to
+/// Raft.
 package struct Right: Hashable, Comparable, Sendable {
     package var high: UInt64
     package var low: UInt64
@@ -13,12 +14,14 @@ package struct Right: Hashable, Comparable, Sendable {
     package static func < (left: Right, right: Right) -> Bool { (left.high, left.low) < (right.high, right.low) }
 }
 
-/// A leader's word in a heartbeat: the receiver may use `rights`, and no others, until `lease` after `echo`.
+/// A permission that a leader sends in a heartbeat. The receiver may use `resources`, and no others, until
+/// `leaseDuration` after `echo`.
 package struct Grant: Hashable, Sendable {
-    /// When the receiver sent the newest statement that the leader had got.
+    /// The send time of the newest borrower report that the leader has received from this follower.
     package var echo: BorrowerStamp
     package var rights: [Right]
-    /// Until `pause` after `echo`, as one of both is about to be replaced by another process.
+    /// Whether the grant lasts `longLeaseDuration` after `echo`, because the process of the leader or the borrower is
+    /// about to be replaced.
     package var isLong: Bool
 
     package init(echo: BorrowerStamp, rights: [Right], isLong: Bool = false) {
@@ -28,7 +31,8 @@ package struct Grant: Hashable, Sendable {
     }
 }
 
-/// When a node said something, on its own clock. Only the start of the process that said it can tell what that means.
+/// The time at which a borrower sent a report, on its own clock. It is only meaningful to the process that `boot`
+/// identifies.
 package struct BorrowerStamp: Hashable, Sendable {
     package var boot: UInt64
     package var sentAt: Instant
@@ -39,15 +43,16 @@ package struct BorrowerStamp: Hashable, Sendable {
     }
 }
 
-/// What a node that may borrow tells the leader with each answer to a heartbeat.
+/// The loan status that a potential borrower sends to the leader in every heartbeat reply.
 package struct BorrowerStatement: Hashable, Sendable {
     package var stamp: BorrowerStamp
     package var isWilling: Bool
-    /// Granted, and not wanted any more.
+    /// The granted resources that the borrower no longer wants.
     package var returned: [Right]
-    /// The newest grant of this term beyond whose rights nothing is used here any more; 0 for none.
+    /// The round of the newest grant in this term that the borrower has complied with, meaning that it uses no resource
+    /// outside that grant. Zero if there is none.
     package var settled: UInt64
-    /// Another process is about to take the place of this one, so a long grant is wanted.
+    /// Whether the borrower needs a long grant because its process is about to be replaced.
     package var pauses: Bool
 
     package init(stamp: BorrowerStamp, isWilling: Bool, returned: [Right], settled: UInt64, pauses: Bool = false) {
@@ -59,13 +64,13 @@ package struct BorrowerStatement: Hashable, Sendable {
     }
 }
 
-/// What a host wants told to the leader.
+/// The borrowing preferences that the host wants Raft to report to the leader.
 package struct BorrowerWish: Hashable, Sendable {
     package var isWilling: Bool
     package var returned: [Right]
-    /// The grant beyond whose rights the host uses nothing.
+    /// The newest grant that the host has complied with, meaning that it uses no resource outside that grant.
     package var settled: GrantID?
-    /// See `BorrowerStatement`.
+    /// Whether the host needs a long grant because its process is about to be replaced.
     package var pauses: Bool
 
     package init(isWilling: Bool = false, returned: [Right] = [], settled: GrantID? = nil, pauses: Bool = false) {
@@ -78,7 +83,7 @@ package struct BorrowerWish: Hashable, Sendable {
 
 package struct GrantID: Hashable, Sendable {
     package var term: Term
-    /// Of the heartbeat that brought it.
+    /// The round of the heartbeat that carried the grant.
     package var round: UInt64
 
     package init(term: Term, round: UInt64) {
@@ -87,11 +92,11 @@ package struct GrantID: Hashable, Sendable {
     }
 }
 
-/// What this node has been lent. It outlasts the leader's term, so that an election takes nothing away.
+/// The resources that are lent to this node. A loan outlives the leader's term, so that an election does not revoke it.
 package struct Borrowed: Hashable, Sendable {
     package var grant: GrantID
     package var rights: [Right]
-    /// On this node's clock. Has to be compared with the present at each use.
+    /// The expiry time on the local clock. Compare it with the current time before every use of the resources.
     package var validUntil: Instant
 
     package init(grant: GrantID, rights: [Right], validUntil: Instant) {
@@ -101,39 +106,38 @@ package struct Borrowed: Hashable, Sendable {
     }
 }
 
-/// What a leader knows of the rights that another node has of it, all of this term.
+/// The leader's record of the resources that it has lent to one peer in the current term.
 struct Lending: Hashable, Sendable {
-    /// What may still be used there.
+    /// A resource that the borrower may still be using.
     struct InUse: Hashable, Sendable {
         var right: Right
         var boot: UInt64
-        /// On the leader's clock: later than the borrower's clock can mean.
+        /// The expiry time on the leader's clock. It is later than any expiry that the borrower can compute on its own
+        /// clock.
         var until: Instant
-        /// The first round whose grant left it out.
+        /// The first heartbeat round whose grant no longer included the resource.
         var withdrawnIn: UInt64?
     }
 
-    /// The newest statement and when it came.
     private(set) var statement: BorrowerStatement?
     private(set) var heardAt = Instant.zero
-    /// What the next grant names.
+    /// The resources that the next grant will include.
     private(set) var listed: [Right] = []
     private(set) var inUse: [InUse] = []
     private var isLong = false
-    /// The first of the rounds whose grants are long now.
     private var longSince: UInt64?
-    /// No long grant can be used after that, on the leader's clock.
+    /// The time on the leader's clock by which all long grants to this peer have expired.
     private(set) var longUntil = Instant.zero
 
-    /// Whether anything is lent, or was and has to be called back.
+    /// Whether any resource is lent to the peer or is still being recalled from it.
     var isActive: Bool { !listed.isEmpty || !inUse.isEmpty }
 
-    /// What the borrower may use now, or with a grant to come.
+    /// The resources that the borrower may use now or will receive with the next grant.
     var claims: [Right] { listed + inUse.map(\.right).filter { !listed.contains($0) } }
 
     var nextEnd: Instant { inUse.map(\.until).min() ?? .distantFuture }
 
-    /// True when that is a change.
+    /// Sets the resources and the duration of future grants, and returns whether anything changed.
     mutating func list(_ rights: [Right], isLong: Bool) -> Bool {
         guard listed != rights || self.isLong != isLong else { return false }
         listed = rights
@@ -142,7 +146,7 @@ struct Lending: Hashable, Sendable {
         return true
     }
 
-    /// Whether the grant that the borrower has is long, once it acknowledged `round`.
+    /// Returns whether a borrower that has acknowledged `round` holds a long grant.
     func isLong(at round: UInt64) -> Bool { longSince.map { $0 <= round } ?? false }
 
     mutating func heard(_ statement: BorrowerStatement, at now: Instant) {
@@ -156,12 +160,13 @@ struct Lending: Hashable, Sendable {
         inUse.removeAll { use in use.withdrawnIn.map { $0 <= statement.settled } ?? false }
     }
 
-    /// A right that nobody renewed in time is lost, also where it is still listed: the leader may need it.
+    /// Ends the loans that were not renewed in time. They end even if they are still assigned, because the leader may
+    /// need the resources.
     mutating func expire(at now: Instant) {
         end { $0.until <= now }
     }
 
-    /// The process that began as `boot` is gone, and everything it used with it.
+    /// Ends all loans of the dead borrower process that `boot` identifies.
     mutating func ended(boot: UInt64) {
         end { $0.boot == boot }
         if statement?.stamp.boot == boot { statement = nil }
@@ -175,7 +180,8 @@ struct Lending: Hashable, Sendable {
         listed.removeAll { right in !left.contains(right) && over.contains { $0.right == right } }
     }
 
-    /// What a heartbeat of `round` says. A grant, or a long one, lasts so long at the most, on the leader's clock.
+    /// Returns the grant for the heartbeat of `round` and extends the loans accordingly. `short` and `long` are the
+    /// maximum durations of a regular and a long grant on the leader's clock.
     mutating func grant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds) -> Grant? {
         guard isActive, let stamp = statement?.stamp else { return nil }
         if isLong {
@@ -187,7 +193,8 @@ struct Lending: Hashable, Sendable {
         }
         let end = heardAt + (isLong ? long : short)
         for right in listed {
-            // The grant may not arrive, and a longer one before it be used to its end.
+            // Never shorten the expiry: this grant may be lost, and the borrower would then use an earlier, longer
+            // grant until it ends.
             let former = inUse.first { $0.right == right && $0.boot == stamp.boot }?.until ?? .zero
             inUse.removeAll { $0.right == right && $0.boot == stamp.boot }
             inUse.append(InUse(right: right, boot: stamp.boot, until: max(end, former)))
@@ -196,17 +203,20 @@ struct Lending: Hashable, Sendable {
     }
 }
 
-/// Rights that a leader lends to others (a lease for each follower, counted like the leader's own).
+/// Lending of resources from the leader to followers. Each grant is a follower's lease, timed like the leader's own.
 ///
-/// A follower's grant ends `lease` after it *sent* the statement that the grant echoes, so delays only shorten it. The
-/// leader, which got that statement later, waits `leaseGuard` from then, or for the follower's word that it uses the right
-/// no more. A leader grants only while its own lease holds, so all grants of earlier terms end `leaseGuard` after
-/// `claimableFrom` at the latest. Long grants (`pause` and `pauseGuard` instead) let another process take the place of the
-/// borrower's or the leader's; the host gives them only for what whoever leads next will know of.
+/// A grant ends `leaseDuration` after the follower *sent* the report that the grant echoes, so network delays only
+/// shorten it. The leader received that report later. It waits `leaseWaitTime` from then, or until the follower reports
+/// that it no longer uses the resource. A leader only issues grants while its own lease is valid, so all grants of
+/// earlier terms end at most `leaseWaitTime` after `claimableFrom`.
+///
+/// Long grants use `longLeaseDuration` and `longLeaseWaitTime` instead. They cover the replacement of the borrower's or
+/// the leader's process. The host requests them only for loans that the next leader is certain to know about.
 extension Raft {
-    /// Replaces what this leader lends. Rights left out are called back; they may be used elsewhere once
-    /// `PeerStatus.claims` has them no more. No effect at a follower.
-    /// - Parameter long: whose grants are to be long ones.
+    /// Replaces the set of resources that this leader lends. Omitted resources are recalled, and may be used elsewhere
+    /// once they have disappeared from `PeerStatus.claims`. Has no effect on a follower.
+    ///
+    /// - Parameter long: The nodes that get long grants.
     package mutating func lend(_ rights: [NodeID: [Right]], long: Set<NodeID> = [], at now: Instant) {
         advanceClock(to: now)
         guard let peers = leadership?.peers else { return }
@@ -218,9 +228,10 @@ extension Raft {
         }
     }
 
-    /// Replaces what this node tells leaders. News are told at once.
-    /// - Parameter wish: nil where the host takes no part in lending. A node that did before says that it wants nothing, for
-    ///   a leader goes by the newest word that it heard.
+    /// Replaces the borrowing preferences that this node reports to the leader. A change is sent immediately.
+    ///
+    /// - Parameter request: Nil if the host does not take part in lending. A node that took part before then reports
+    ///   that it wants nothing, because the leader acts on the last report that it received.
     package mutating func borrow(_ wish: BorrowerWish?, at now: Instant) {
         advanceClock(to: now)
         guard let wish = wish ?? self.wish.map({ _ in BorrowerWish() }), wish != self.wish else { return }
@@ -228,14 +239,14 @@ extension Raft {
         if leadership == nil, let leader, following.answered > .never { sendHeartbeatReply(to: leader) }
     }
 
-    /// The process of `node` that began as `boot` is gone, and uses nothing any more.
+    /// Reports that the process of `node` that `boot` identifies is dead, which ends all of its loans.
     package mutating func borrowerGone(_ node: NodeID, boot: UInt64, at now: Instant) {
         advanceClock(to: now)
         guard let position = leadership?.index(of: node) else { return }
         leadership?.peers[position].lending.ended(boot: boot)
     }
 
-    /// Something waits to be sent.
+    /// Whether a heartbeat round, a message or a write of the commit index is waiting for the next `ready()`.
     package var hasNews: Bool {
         leadership?.heartbeatWanted == true || !output.messages.isEmpty || unrecordedCommit != nil
     }
@@ -249,7 +260,8 @@ extension Raft {
             returned: wish.returned, settled: settled, pauses: wish.pauses)
     }
 
-    /// Only a statement of this very process is known to be of this clock.
+    /// Accepts a grant only if it echoes a report of this process, because only then is its timestamp known to be from
+    /// the local clock.
     mutating func take(_ grant: Grant?, round: UInt64) {
         guard let grant, grant.echo.boot == boot, grant.echo.sentAt <= now else { return }
         borrowed = Borrowed(

@@ -1,20 +1,21 @@
-/// The log in memory: a snapshot's position, the entries since (and some before, for followers that trail), and the
-/// memberships that they bring about.
+/// The in-memory Raft log: the latest snapshot, the entries after it, some entries before it for lagging followers, and
+/// the memberships that the entries define.
 struct RaftLog: Hashable, Sendable {
-    /// A membership and the entry that it came with.
+    /// A membership and the index of the entry that introduced it.
     struct MembershipRecord: Hashable, Sendable {
         var index: LogIndex
         var membership: Membership
     }
 
-    /// The entry just before the first one in `entries`.
+    /// The position just before the first element of `entries`.
     private(set) var base = LogPosition.zero
     private(set) var entries: [Entry] = []
     private(set) var snapshot: Snapshot?
-    /// The oldest one holds at `base`; never empty.
+    /// The membership history, oldest first. It is never empty, and its first element is the membership at `base`.
     private var memberships: [MembershipRecord]
 
-    /// Drops entries that the snapshot covers, and all of them when they contradict it.
+    /// Builds the log from recovered state. Drops the entries that the snapshot covers, or all entries if they conflict
+    /// with the snapshot.
     init(recovered: RecoveredState) {
         snapshot = recovered.snapshot
         memberships = [MembershipRecord(index: .zero, membership: recovered.foundingMembership)]
@@ -32,13 +33,14 @@ struct RaftLog: Hashable, Sendable {
 
     var last: LogPosition { entries.last?.position ?? base }
 
-    /// The membership in force: the newest one in the log, committed or not (dissertation, section 4.1).
+    /// The effective membership, which is the newest one in the log whether or not it is committed (Raft thesis section
+    /// 4.1).
     var membership: Membership {
         _read { yield memberships[memberships.count - 1].membership }
     }
     var membershipIndex: LogIndex { memberships[memberships.count - 1].index }
 
-    /// Not for an index before `base`.
+    /// Returns the membership in effect at `index`, which must not be before `base`.
     func membership(at index: LogIndex) -> Membership {
         (memberships.last { $0.index <= index } ?? memberships[0]).membership
     }
@@ -47,7 +49,7 @@ struct RaftLog: Hashable, Sendable {
         index > base.index && index <= last.index ? entries[offset(of: index)] : nil
     }
 
-    /// Nil where the log holds no entry or has been compacted.
+    /// Returns the term of the entry at `index`, or nil if the index is beyond the log or has been compacted.
     func term(at index: LogIndex) -> Term? {
         if index == base.index { return base.term }
         return entry(at: index)?.term
@@ -55,7 +57,8 @@ struct RaftLog: Hashable, Sendable {
 
     func holds(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
 
-    /// The entries from `first` on, within both bounds but at least one where there is one.
+    /// Returns the entries starting at `first`, limited to `count` entries and `size` bytes. The first entry is
+    /// returned even if it exceeds `size`.
     func entries(from first: LogIndex, count: Int, weight: Int) -> [Entry] {
         guard first > base.index && first <= last.index else { return [] }
         let start = offset(of: first)
@@ -69,13 +72,13 @@ struct RaftLog: Hashable, Sendable {
         return Array(entries[start..<end])
     }
 
-    /// The entries from `first` through `last`, both in the log or empty.
+    /// Returns the entries from `first` through `last`. Both must be in the log unless the range is empty.
     func entries(_ first: LogIndex, through last: LogIndex) -> ArraySlice<Entry> {
         first > last ? [] : entries[offset(of: first)...offset(of: last)]
     }
 
-    /// The last position at or before `index` whose term is `term` at the most: no later entry can be in a log that
-    /// has `term` at `index`. Terms never fall along a log, so halving finds it.
+    /// Returns the last position at or before `index` whose term is at most `term`. No later entry can match a log that
+    /// has `term` at `index`. Terms never decrease along a log, so a binary search finds the position.
     func lastPosition(atOrBefore index: LogIndex, term: Term) -> LogPosition {
         guard index > base.index else { return base }
         var low = 0
@@ -87,7 +90,7 @@ struct RaftLog: Hashable, Sendable {
         return low == 0 ? base : entries[low - 1].position
     }
 
-    /// Whether some membership in force at `index` or later in the log gives `node` a vote.
+    /// Returns whether `node` is a voter in the membership at `index` or in any later membership in the log.
     func givesVote(to node: NodeID, from index: LogIndex) -> Bool {
         memberships.indices.contains { position in
             let isLast = position == memberships.count - 1
@@ -103,7 +106,7 @@ struct RaftLog: Hashable, Sendable {
         }
     }
 
-    /// Removes the entries from `first` on and returns them. A membership among them is undone.
+    /// Removes and returns the entries from `first` onward. Membership changes among them are reverted.
     mutating func truncate(from first: LogIndex) -> [Entry] {
         let start = offset(of: first)
         let removed = Array(entries[start...])
@@ -112,7 +115,7 @@ struct RaftLog: Hashable, Sendable {
         return removed
     }
 
-    /// Begins anew after a snapshot from the leader.
+    /// Discards the whole log and restarts it from a snapshot that the leader sent.
     mutating func restart(from snapshot: Snapshot) {
         self.snapshot = snapshot
         base = snapshot.position
@@ -120,7 +123,7 @@ struct RaftLog: Hashable, Sendable {
         memberships = [MembershipRecord(index: snapshot.index, membership: snapshot.membership)]
     }
 
-    /// Drops what `snapshot`, taken of the own state, covers, but for the last `retained` entries.
+    /// Discards the entries that a locally taken `snapshot` covers, except for the last `retained` of them.
     mutating func compact(to snapshot: Snapshot, retaining retained: UInt64) {
         self.snapshot = snapshot
         let through = LogIndex(snapshot.index.number - min(snapshot.index.number, retained))
@@ -138,7 +141,7 @@ struct RaftLog: Hashable, Sendable {
 extension Entry {
     package var position: LogPosition { LogPosition(term: term, index: index) }
 
-    /// The bytes that it counts for against the limits, with something for its frame.
+    /// The number of bytes that this entry counts for against size limits, including an allowance for framing.
     var weight: Int {
         switch payload {
         case .noop: 64

@@ -1,7 +1,7 @@
 import Posix
 
-/// Changes of the members: one at a time, through a joint configuration where voters change (dissertation,
-/// sections 4.1 and 4.3). A membership takes effect when it is appended and is undone when it is truncated.
+/// Membership changes. They happen one at a time, and use joint consensus when the voters change (Raft thesis sections
+/// 4.1 and 4.3). A membership takes effect when its entry is appended and is reverted if the entry is truncated.
 extension Raft {
     package mutating func changeMembership(
         _ change: MembershipChange, at now: Instant
@@ -12,8 +12,9 @@ extension Raft {
         append(try membership(after: change))
     }
 
-    /// One change at a time, and none before this term's first commit: it could overlap one of an earlier leader
-    /// (raft-dev, July 2015).
+    /// Whether a membership change may start. Only one runs at a time, and none starts before the first commit of this
+    /// term, because it could overlap a change of an earlier leader (see the raft-dev thread on the bug in
+    /// single-server membership changes).
     private var membershipIsSettled: Bool {
         guard let leadership, leadership.handover == nil, commit >= leadership.firstOfTerm else { return false }
         return !membership.isJoint && log.membershipIndex <= commit
@@ -53,15 +54,17 @@ extension Raft {
         return new
     }
 
-    /// Alive, and within one message of what is committed: a quorum that needs it will not have to wait.
+    /// Returns whether `node` is responsive and within one append message of the commit index, so that a quorum that
+    /// includes it will not stall.
     private func hasCaughtUp(_ node: NodeID) -> Bool {
         guard let peer = leadership?.progress(of: node), peer.matched > .zero else { return false }
         let isNear = peer.matched.number + UInt64(limits.messageEntries) >= commit.number
         return isNear && now - peer.lastContact <= timing.electionMinimum
     }
 
-    /// Leaves a joint configuration once it is committed, also one that an earlier leader began; makes voters of those
-    /// that join and have caught up; a leader that is no voter any more leaves once that is committed.
+    /// Takes the next step once the current membership is committed. It leaves a joint configuration, even one that an
+    /// earlier leader entered, steps down if this leader is no longer a voter, or promotes a joining member that has
+    /// caught up.
     mutating func continueMembershipChange() {
         guard let leadership, commit >= leadership.firstOfTerm, log.membershipIndex <= commit else { return }
         if membership.isJoint {
@@ -91,12 +94,13 @@ extension Raft {
         leadership?.peers = peers
     }
 
-    /// For so many election timeouts a node that was removed is told of it, so that it can stop.
+    /// The number of election timeouts for which the leader keeps contacting a removed node, so that the node learns of
+    /// its removal and can stop.
     private static var farewells: UInt64 { 4 }
 
     mutating func dismissDeparted() {
         let now = self.now
-        // What a removed node was lent and may still use is not forgotten.
+        // Keep tracking a removed node as long as it may still be using resources that were lent to it.
         leadership?.peers.removeAll { peer in
             peer.departure.map { $0.at <= now && !peer.lending.isActive } ?? false
         }

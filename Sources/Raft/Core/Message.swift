@@ -1,8 +1,9 @@
 import Posix
 
-/// Everything that nodes say to each other. `term` is always the sender's current term.
+/// A Raft message between two nodes. The `term` of a message is always the sender's current term.
 package enum Message: Hashable, Sendable {
-    /// "Would you vote for me in the term after mine?" Changes nothing at the receiver (dissertation, section 9.6).
+    /// Asks whether the receiver would vote for the sender in the sender's next term. It changes no state at the
+    /// receiver (Raft thesis section 9.6).
     case preVoteRequest(VoteRequest)
     case preVoteReply(VoteReply)
     case voteRequest(VoteRequest)
@@ -13,7 +14,7 @@ package enum Message: Hashable, Sendable {
     case appendReply(AppendReply)
     case snapshotChunk(SnapshotChunk)
     case snapshotReply(SnapshotReply)
-    /// Answers a leader of an older term, which then steps down.
+    /// The reply to a leader of an older term, which makes that leader step down.
     case newerTerm(NewerTerm)
     case leaseReleased(LeaseReleased)
     case campaignNow(CampaignNow)
@@ -24,7 +25,8 @@ package enum Message: Hashable, Sendable {
     case readRequest(ReadRequest)
     case readReply(ReadReply)
 
-    /// Bulk messages travel on a connection of their own, so that no heartbeat waits behind them.
+    /// The connection that carries a message. Bulk messages have their own connection, so that heartbeats never queue
+    /// behind them.
     package enum Lane: Equatable, Sendable {
         case control
         case bulk
@@ -43,12 +45,12 @@ package enum Message: Hashable, Sendable {
 
 package struct VoteRequest: Hashable, Sendable {
     package var term: Term
-    /// Drawn for each attempt and echoed by the reply. Votes are asked for while the candidate's own vote is still
-    /// being written, so a candidate that crashed and lost that write must not count the replies to its former self.
+    /// A random campaign ID that the reply echoes. Votes are requested while the candidate's own vote is still being
+    /// written, so a candidate that crashed and lost that write must not count replies to its earlier campaign.
     package var attempt: UInt64
-    /// The candidate's last entry.
+    /// The position of the candidate's last log entry.
     package var last: LogPosition
-    /// The candidate knows that every lease of this and earlier terms has been given up.
+    /// The term up to which the candidate knows that all leases have been released.
     package var releasedThrough: Term
 
     package init(term: Term, attempt: UInt64, last: LogPosition, releasedThrough: Term) {
@@ -63,7 +65,7 @@ package struct VoteReply: Hashable, Sendable {
     package var term: Term
     package var attempt: UInt64
     package var granted: Bool
-    /// When the voter last heard from a leader; from this the new leader knows how long an old lease can last.
+    /// The voter's last contact with a leader, from which the new leader computes how long an old lease can last.
     package var contact: ContactAge
 
     package init(term: Term, attempt: UInt64, granted: Bool, contact: ContactAge) {
@@ -74,19 +76,18 @@ package struct VoteReply: Hashable, Sendable {
     }
 }
 
-/// How long ago a voter last heard from a leader, on the voter's clock.
+/// Describes how long ago a voter last heard from a leader, measured on the voter's clock.
 package struct ContactAge: Hashable, Sendable {
-    /// The term of that leader; nil when the voter has heard from none since its start, at which it may have
-    /// forgotten one. `age` is then the time since the start.
+    /// The term of the last leader, or nil if the voter has not heard from one since it started. A restart may have
+    /// erased a contact, so `age` is then the voter's uptime.
     package var term: Term?
     package var age: Nanoseconds
-    /// The term whose leader the voter promised a long lease; zero for none.
+    /// The term whose leader the voter promised a long lease, or zero if there is no promise.
     package var promised: Term
-    /// How long that lease may last yet.
+    /// The maximum remaining duration of the promised long lease.
     package var promisedFor: Nanoseconds
-    /// The newest term that the voter led or heard a leader of, as far as its memory goes.
+    /// The newest term in which the voter was leader or heard from one since it started.
     package var newest: Term
-    /// The time since the voter's start.
     package var memory: Nanoseconds
 
     package init(
@@ -102,9 +103,9 @@ package struct ContactAge: Hashable, Sendable {
     }
 }
 
-/// Names a round of heartbeats and when the leader sent it, on the leader's clock; echoed unread.
+/// Identifies a heartbeat round and its send time on the leader's clock. Followers echo it unchanged.
 package struct HeartbeatStamp: Hashable, Comparable, Sendable {
-    /// Counts up from 1 in each term.
+    /// The round number, which starts at 1 in each term.
     package var round: UInt64
     package var sentAt: Instant
 
@@ -121,7 +122,7 @@ package struct Heartbeat: Hashable, Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
     package var commit: LogIndex
-    /// Nil where nothing is lent to the receiver.
+    /// The resources lent to the receiver, or nil if it has no loans.
     package var grant: Grant?
 
     package init(term: Term, stamp: HeartbeatStamp, commit: LogIndex, grant: Grant? = nil) {
@@ -132,13 +133,14 @@ package struct Heartbeat: Hashable, Sendable {
     }
 }
 
-/// Never waits for the disk. It promises only what a restart keeps: not to elect another within the lease.
+/// A follower's reply to a heartbeat, sent without waiting for the disk. Its only promise is not to help elect another
+/// leader during the lease, which a restarted node honors without any stored state.
 package struct HeartbeatReply: Hashable, Sendable {
     package var term: Term
     package var stamp: HeartbeatStamp
-    /// Through here the follower's log is durable and matches the leader's.
+    /// The highest index at which the follower's log is durable and matches the leader's.
     package var matched: LogIndex
-    /// Nil from a node that has borrowed nothing and does not want to.
+    /// The follower's loan status, or nil if it has borrowed nothing and does not take part in lending.
     package var borrower: BorrowerStatement?
 
     package init(term: Term, stamp: HeartbeatStamp, matched: LogIndex, borrower: BorrowerStatement? = nil) {
@@ -151,7 +153,7 @@ package struct HeartbeatReply: Hashable, Sendable {
 
 package struct AppendRequest: Hashable, Sendable {
     package var term: Term
-    /// The entry just before `entries`.
+    /// The position of the entry just before `entries` (prevLogIndex and prevLogTerm in the Raft paper).
     package var previous: LogPosition
     package var entries: [Entry]
     package var commit: LogIndex
@@ -169,9 +171,10 @@ package struct AppendReply: Hashable, Sendable {
     package var outcome: Outcome
 
     package enum Outcome: Hashable, Sendable {
-        /// Durable and equal to the leader's log through this index. Cumulative.
+        /// The follower's log is durable and matches the leader's up to this index. The acknowledgement is cumulative.
         case matched(LogIndex)
-        /// The log does not hold the `previous` entry whose index was `rejected`. It can match at `hint` at the most.
+        /// The follower's log lacks the request's `previous` entry, whose index was `rejected`. `hint` is the last
+        /// position at which the logs can match.
         case conflict(rejected: LogIndex, hint: LogPosition)
     }
 
@@ -183,10 +186,9 @@ package struct AppendReply: Hashable, Sendable {
 
 package struct SnapshotChunk: Hashable, Sendable {
     package var term: Term
-    /// The last entry that the snapshot covers.
+    /// The position of the last entry that the snapshot covers.
     package var last: LogPosition
     package var membership: Membership
-    /// The whole state's length in bytes.
     package var totalBytes: UInt64
     package var offset: UInt64
     package var bytes: [UInt8]
@@ -205,9 +207,9 @@ package struct SnapshotChunk: Hashable, Sendable {
 
 package struct SnapshotReply: Hashable, Sendable {
     package var term: Term
-    /// Which snapshot.
+    /// The last log position of the snapshot that this reply refers to.
     package var last: LogPosition
-    /// The follower holds all bytes before this offset; a restart takes it back to 0.
+    /// The number of snapshot bytes that the follower has received. A restart resets it to 0.
     package var received: UInt64
 
     package init(term: Term, last: LogPosition, received: UInt64) {
@@ -222,23 +224,24 @@ package struct NewerTerm: Hashable, Sendable {
     package init(term: Term) { self.term = term }
 }
 
-/// The leader of `term` has given up its lease for good and withdrawn what was tied to it.
+/// Announces that the leader of `term` has permanently surrendered its lease and withdrawn everything tied to it.
 package struct LeaseReleased: Hashable, Sendable {
     package var term: Term
     package init(term: Term) { self.term = term }
 }
 
-/// Hands leadership over: the receiver campaigns at once, without a pre-vote (dissertation, section 3.10).
-/// The sender's lease is released.
+/// Tells the target of a leadership transfer to campaign immediately, without a pre-vote (Raft thesis section 3.10). It
+/// implies that the sender's lease is released.
 package struct CampaignNow: Hashable, Sendable {
     package var term: Term
     package init(term: Term) { self.term = term }
 }
 
-/// The leader wants one lease of `Timing.pause`, counted from the sending of this.
+/// A leader's request for one lease of `RaftTiming.longLeaseDuration`, measured from the time at which the request is
+/// sent.
 package struct LeaseWish: Hashable, Sendable {
     package var term: Term
-    /// When it was sent, on the leader's clock; echoed unread.
+    /// The send time on the leader's clock. The voter echoes it unchanged.
     package var sentAt: Instant
 
     package init(term: Term, sentAt: Instant) {
@@ -247,7 +250,7 @@ package struct LeaseWish: Hashable, Sendable {
     }
 }
 
-/// Sent once the promise is durable.
+/// A voter's reply to a `LongLeaseRequest`, sent once its promise is durable.
 package struct LeaseGrant: Hashable, Sendable {
     package var term: Term
     package var sentAt: Instant
@@ -288,7 +291,7 @@ package struct ReadReply: Hashable, Sendable {
     package var outcome: Outcome
 
     package enum Outcome: Hashable, Sendable {
-        /// The read is linearizable at a node that has applied this index.
+        /// The read index. The read is linearizable once the requesting node has applied this index.
         case index(LogIndex)
         case refused(ReadFailure)
     }

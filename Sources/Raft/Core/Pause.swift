@@ -1,20 +1,21 @@
 import Posix
 
-/// A leader's wish for one long lease.
+/// Tracks a leader's request for one long lease and the voters that have granted it.
 struct LongLease: Hashable, Sendable {
     let sentAt: Instant
-    /// Who promised it, this node aside.
+    /// The nodes other than the leader that have promised the long lease.
     var granted: Set<NodeID> = []
 }
 
-/// A long lease that this node promised not to cross.
+/// This node's promise to honor a leader's long lease.
 struct LeasePromise: Hashable, Sendable {
     let term: Term
-    /// When it can not last any more, on this node's clock.
+    /// The time on the local clock by which the promised lease has certainly expired.
     let until: Instant
 }
 
-/// What another process of the same node needs besides the disk, to go on as if nothing had happened.
+/// The in-memory Raft state that a new process of the same node needs, in addition to the disk, to resume where the old
+/// process stopped.
 package struct Continuation: Equatable, Sendable {
     package struct Leading: Equatable, Sendable {
         package var heartbeats: UInt64
@@ -31,15 +32,15 @@ package struct Continuation: Equatable, Sendable {
     }
 
     package var term: Term
-    /// The end of the log, all of which is durable.
+    /// The last position of the log. The whole log is durable.
     package var last: LogPosition
     package var commit: LogIndex
     package var releasedThrough: Term
-    /// Nil when the node did not lead, or had no long lease.
+    /// The state needed to remain leader, or nil if the node was not the leader or had no long lease.
     package var leading: Leading?
-    /// As whom the node borrows.
+    /// The random ID by which lenders identify the old process. The new process adopts it.
     package var boot: UInt64
-    /// The newest heartbeat of the term that was replied to.
+    /// The newest heartbeat of the term that the old process replied to.
     package var answered: HeartbeatStamp
     package var borrowed: Borrowed?
 
@@ -58,17 +59,18 @@ package struct Continuation: Equatable, Sendable {
     }
 }
 
-/// The planned pause of a node, in which another process takes the place of its present one.
+/// Long leases, which cover the planned pause while a node's process is replaced by a new one.
 ///
-/// To the others it is a process that was stopped for a while, as any may be. A leader would lose its lease in that time,
-/// so it asks the voters for one of `Timing.pause` before. A voter makes durable that it promised one: heartbeats bind
-/// it for less time than it needs to restart, this lease binds it for longer. Whoever is elected later waits for it as for
-/// any lease, by what the voters tell.
+/// To the other nodes the pause looks like any stalled process. A leader would lose its lease meanwhile, so it first
+/// asks the voters for a lease of `RaftTiming.longLeaseDuration`. Voters persist this promise: a heartbeat binds a
+/// voter for less time than a restart takes, but a long lease binds it for longer. A leader that is elected later
+/// learns of the promise from the voters and waits for it like for any other lease.
 ///
-/// The former process writes nothing once it has told its continuation, and no two processes are given the same one. So
-/// the next one goes on in the same term: its log is the same, and what it forgets of the others it learns anew.
+/// The old process writes nothing after it has handed over its resume state, and no resume state is given to two
+/// processes. The new process can therefore continue in the same term. It has the same log and relearns the progress of
+/// its peers.
 extension Raft {
-    /// Asks for a long lease, which `status.pauseEnd` tells of when a majority has promised it.
+    /// Asks the voters for a long lease. `status.longLeaseEnd` is set once a majority has promised it.
     package mutating func prepareToPause(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, leadership.handover == nil, now >= leadership.claimableFrom else { return }
@@ -77,15 +79,15 @@ extension Raft {
         for peer in leadership.peers where peer.departure == nil { send(wish, to: peer.id) }
     }
 
-    /// The end of the long lease that a majority promised.
+    /// The end of the long lease, or nil unless a majority has promised it.
     var longLeaseEnd: Instant? {
         guard let wish = leadership?.longLease, leadership?.leaseSurrendered == false else { return nil }
         guard membership.hasMajority(where: { $0 == id || wish.granted.contains($0) }) else { return nil }
         return wish.sentAt + timing.pause
     }
 
-    /// What the next process of this node goes on from, once everything that the core wanted written is durable; nil when
-    /// it is not. This process must not use the core again.
+    /// The state from which the node's next process resumes, or nil while any write is not durable yet. After handing
+    /// it over, this process must not use the core again.
     package var continuation: Continuation? {
         guard writes.durable == log.last.index, writes.isDurable(hardState) else { return nil }
         var continuation = Continuation(
@@ -99,7 +101,7 @@ extension Raft {
         return continuation
     }
 
-    /// Goes on from there, if the disk holds the log that it speaks of; otherwise this is a start like any other.
+    /// Resumes from the previous process's state if the log on disk matches it. Otherwise the node starts normally.
     mutating func resume(_ continuation: Continuation) {
         guard term == continuation.term, log.last == continuation.last, continuation.commit <= log.last.index else {
             return
@@ -108,7 +110,7 @@ extension Raft {
         following = Following(matched: commit)
         releasedThrough = continuation.releasedThrough
         boot = continuation.boot
-        // A grant that was under way must not replace a newer one that the former process had taken.
+        // A grant that was still in flight must not replace a newer one that the old process had accepted.
         following.answered = continuation.answered
         borrowed = continuation.borrowed
         guard let leading = continuation.leading else { return }
@@ -116,19 +118,18 @@ extension Raft {
         var leadership = Leadership(
             log: log, commit: commit, self: id, claimableFrom: leading.claimableFrom, formerLeader: nil,
             now: now)
-        // The former process may have granted something until it ended.
+        // The old process may have issued grants right until it stopped.
         leadership.inheritedFrom = now
         leadership.isContinued = true
         leadership.stamp = HeartbeatStamp(round: leading.heartbeats, sentAt: .zero)
         leadership.longLease = LongLease(sentAt: leading.longLease, granted: Set(leading.granted))
         self.leadership = leadership
-        // With it the others learn where the logs meet, as from a leader that was just elected.
+        // Replicating a no-op establishes each follower's match index, as it does after an election.
         appendAsLeader(.noop)
     }
 
-    // MARK: At a voter
+    // MARK: Voter side
 
-    /// The promise that may still bind this node.
     var livingPromise: LeasePromise? { promise.flatMap { now < $0.until ? $0 : nil } }
 
     mutating func handleLeaseWish(_ wish: LeaseWish, from sender: NodeID) {
@@ -141,7 +142,8 @@ extension Raft {
     }
 
     mutating func sendOwedGrant() {
-        // A promise can be forgotten and made again: the same state may be about to be written twice, with another between.
+        // A promise can be cleared and made again, so the durable hard state may equal the current one while a
+        // different one is still being written. Wait for all pending writes.
         guard let sentAt = following.owedGrant, let leader, writes.isDurable(hardState) else { return }
         following.owedGrant = nil
         send(.leaseGrant(LeaseGrant(term: term, sentAt: sentAt)), to: leader)
@@ -152,7 +154,7 @@ extension Raft {
         leadership?.longLease?.granted.insert(sender)
     }
 
-    /// Once it is over, nobody who restarts is to wait for it.
+    /// Removes an expired long-lease promise from the hard state, so that a restart does not wait for it again.
     mutating func forgetOldPromise() {
         guard hardState.promised > .zero, livingPromise == nil else { return }
         promise = nil

@@ -1,21 +1,22 @@
-/// What other nodes say of terms and indexes is believed only as far as a cluster can have come since this node last heard
-/// of one. A number far beyond would not go away: what is adopted is written down, and all that follows is counted from it.
+/// Rejects terms and indexes that are further ahead than a cluster could have advanced since this node last heard from
+/// it. A bogus number would be permanent, because an adopted value is persisted and all later values count up from it.
 struct Plausibility: Hashable, Sendable {
-    /// Elections that may have gone by unheard: one every 25 ms takes 800 years for so many.
+    /// The number of elections that this node may have missed. At one election every 25 ms, they would take 800 years.
     static let terms: UInt64 = 1 << 40
-    /// Entries that may have been written unheard: 100,000 a second take 80 years for so many.
+    /// The number of log entries that this node may have missed. At 100,000 entries per second, they would take 80
+    /// years.
     static let entries: UInt64 = 1 << 48
 
-    /// Terms too far ahead, by who claims them.
+    /// The implausibly high term that each peer has claimed.
     fileprivate(set) var claims: [NodeID: Term] = [:]
 }
 
 extension Raft {
-    /// Whom this node does not believe, and the terms that they claim.
+    /// The peers whose messages are ignored, with the implausibly high terms that they claim.
     package var disbelieved: [NodeID: Term] { plausibility.claims }
 
-    /// Whether to take a message in at all. A term far ahead is believed where a majority of the voters claims one, and by a
-    /// node that joins and knows of none.
+    /// Returns whether `message` should be processed at all. An implausibly high term is accepted only if a majority of
+    /// the voters claims one, or if this node is joining and knows no voters yet.
     mutating func believes(_ message: Message, from sender: NodeID) -> Bool {
         guard isPlausible(message.highestIndex) else { return false }
         let limit = Term(term.number + Plausibility.terms)
@@ -48,7 +49,7 @@ extension Message {
         }
     }
 
-    /// Of what the receiver would count on from.
+    /// The highest log index in the message that the receiver might adopt.
     fileprivate var highestIndex: LogIndex {
         switch self {
         case .preVoteRequest(let request), .voteRequest(let request): request.last.index
@@ -63,8 +64,9 @@ extension Message {
         }
     }
 
-    /// The term that the receiver adopts where it is newer. Requests for votes are judged first: a voter that hears
-    /// its leader does not let them disturb it (dissertation, section 4.2.3), and a pre-vote changes nothing.
+    /// The term that the receiver adopts if it is newer than its own. It is nil for vote requests, which are evaluated
+    /// first: a voter that hears from its leader ignores them (Raft thesis section 4.2.3), and a pre-vote changes no
+    /// state.
     var adoptedTerm: Term? {
         switch self {
         case .preVoteRequest, .voteRequest: nil

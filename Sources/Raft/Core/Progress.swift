@@ -1,13 +1,14 @@
 import Posix
 
-/// What a leader knows of another member's log.
+/// The leader's view of one other member's log, like `Progress` in etcd/raft.
 struct Progress: Hashable, Sendable {
     enum Mode: Hashable, Sendable {
-        /// Where the logs meet is not known: one message at a time, the next on its reply or at `resendAt`.
+        /// The match index is unknown. The leader sends one append at a time, and the next one after the reply or at
+        /// `resendAt`.
         case probe
-        /// The logs meet: messages follow each other without waiting, within the window.
+        /// The match index is known. Appends are pipelined up to the flow-control window.
         case replicate
-        /// What the member lacks has been compacted.
+        /// The entries that the member needs have been compacted, so it is being sent a snapshot.
         case snapshot(SnapshotSending)
     }
 
@@ -16,31 +17,31 @@ struct Progress: Hashable, Sendable {
         var weight: Int
     }
 
-    /// A member that was removed gets the log through its removal, and for some time is told what is committed.
+    /// Tracks a removed member. It still receives the log up to its removal entry, and commit indexes for a limited
+    /// time.
     struct Departure: Hashable, Sendable {
         var through: LogIndex
         var at: Instant
     }
 
     let id: NodeID
-    /// Through here the member's log is durable and equal to the leader's.
+    /// The highest index at which the member's log is durable and matches the leader's.
     private(set) var matched = LogIndex.zero
-    /// The next entry to send.
+    /// The index of the next entry to send.
     private(set) var next: LogIndex
     var mode = Mode.probe
     private var inFlight: [InFlight] = []
     private var inFlightWeight = 0
-    /// When what is under way counts as lost.
+    /// The time at which unacknowledged messages are considered lost.
     var resendAt = Instant.zero
-    /// The newest round of heartbeats that the member acknowledged.
+    /// The newest heartbeat round that the member has acknowledged.
     private(set) var acknowledged = HeartbeatStamp.never
     var lastContact = Instant.zero
     var lending = Lending()
-    /// Nil for members.
+    /// The state of the peer's removal from the cluster, or nil if it is a current member.
     var departure: Departure?
-    /// The commit index that was last sent.
     var sentCommit = LogIndex.zero
-    /// Somebody waits at the member until this is committed.
+    /// The index whose commit a proposal or read on the member is waiting for.
     var awaitedCommit = LogIndex.zero
 
     init(id: NodeID, next: LogIndex) {
@@ -54,7 +55,7 @@ struct Progress: Hashable, Sendable {
 
     mutating func acknowledge(_ stamp: HeartbeatStamp) { acknowledged = max(acknowledged, stamp) }
 
-    /// `entries` have just been sent from `next` on.
+    /// Records that `entries`, which start at `next`, have just been sent.
     mutating func sent(_ entries: [Entry], resendAt: Instant) {
         switch mode {
         case .probe:
@@ -71,7 +72,7 @@ struct Progress: Hashable, Sendable {
         }
     }
 
-    /// The member's log is known to match through `index`. True when that is news.
+    /// Records that the member's log matches up to `index`. Returns true if the match index advanced.
     mutating func match(through index: LogIndex, resendAt: Instant) -> Bool {
         while let first = inFlight.first, first.through <= index {
             inFlight.removeFirst()
@@ -84,7 +85,7 @@ struct Progress: Hashable, Sendable {
         return true
     }
 
-    /// The member has accepted an append, so the logs meet.
+    /// Switches to replicate mode if an accepted append shows that the probe or snapshot has succeeded.
     mutating func accepted() {
         switch mode {
         case .probe: if matched >= next.previous { mode = .replicate }
@@ -93,7 +94,7 @@ struct Progress: Hashable, Sendable {
         }
     }
 
-    /// Nothing is known to be under way any more; goes on from `next` at once.
+    /// Discards the record of in-flight messages and starts probing at `next` immediately.
     mutating func probe(from next: LogIndex) {
         self.next = max(next, matched.next)
         mode = .probe
@@ -107,14 +108,15 @@ struct Progress: Hashable, Sendable {
         forgetInFlight()
     }
 
-    /// A member that says less than is known of it has restarted. It learns from an append where the logs meet, and
-    /// with that what is committed; when none is under way, an empty one tells it.
+    /// Starts probing if the member reports a lower match index than before, which means that it has restarted. Only an
+    /// append tells it where the logs match, and therefore what is committed, so an empty one is sent if none is in
+    /// flight.
     mutating func heard(matched index: LogIndex) {
         guard index < matched, case .replicate = mode, inFlight.isEmpty else { return }
         probe(from: next)
     }
 
-    /// Something was sent and not answered in time.
+    /// Returns whether an in-flight append has not been acknowledged in time.
     func isOverdue(at now: Instant) -> Bool { !inFlight.isEmpty && now >= resendAt }
 
     private mutating func forgetInFlight() {

@@ -1,4 +1,5 @@
-/// Majorities: of the voters, and during a joint change of the outgoing voters too (dissertation, section 4.3).
+/// Quorum calculations. During joint consensus, a quorum needs a majority of both the new and the outgoing voters (Raft
+/// thesis section 4.3).
 extension Membership {
     package var isJoint: Bool { !outgoingVoters.isEmpty }
 
@@ -6,27 +7,28 @@ extension Membership {
 
     package func contains(_ node: NodeID) -> Bool { everyone.contains(node) }
 
-    /// Everyone who votes, sorted.
+    /// The sorted IDs of all voters, including outgoing ones.
     package var allVoters: [NodeID] {
         isJoint ? Set(voters).union(outgoingVoters).sorted() : voters
     }
 
-    /// Everyone who gets the log, sorted.
+    /// The sorted IDs of all nodes that receive the log, whether or not they vote.
     package var everyone: [NodeID] { Set(voters).union(outgoingVoters).union(learners).union(joining).sorted() }
 
-    /// Without voters there is no majority.
+    /// Returns whether `agrees` holds for a quorum. A membership without voters never has one.
     package func hasMajority(where agrees: (NodeID) -> Bool) -> Bool {
         func majority(of nodes: [NodeID]) -> Bool { nodes.count(where: agrees) > nodes.count / 2 }
         return majority(of: voters) && (!isJoint || majority(of: outgoingVoters))
     }
 
-    /// The highest value that a majority has reached; nil without voters.
+    /// Returns the highest value that a quorum has reached, or nil if there are no voters.
     package func majorityValue<Value: Comparable>(_ value: (NodeID) -> Value) -> Value? {
         func reached(by nodes: [NodeID]) -> Value {
-            // Asked several times for each heartbeat: on the stack.
+            // This runs several times per heartbeat, so allocate on the stack.
             withUnsafeTemporaryAllocation(of: Value.self, capacity: nodes.count) { values in
                 defer { values.deinitialize() }
-                // They are few, and the library's sorting is much code for a heartbeat.
+                // Use insertion sort. There are few voters, and the standard library's sort is a lot of code to load
+                // for a heartbeat.
                 for (count, node) in nodes.enumerated() {
                     values.initializeElement(at: count, to: value(node))
                     var place = count

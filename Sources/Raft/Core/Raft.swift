@@ -1,66 +1,69 @@
 import Posix
 
-/// One node's part of the Raft algorithm: a value without clock, I/O, threads or randomness of its own.
+/// The Raft algorithm for one node, as a value type with no clock, I/O, threads or randomness of its own.
 ///
-/// Events go in through the methods below, each with the present instant of the node's clock; then `ready()` tells
-/// what to do. Calls may be batched: one `ready()` after many events costs one message a peer and one write.
+/// The driver passes in events, each with the current time, and then calls `ready()` to learn what to do. Events may be
+/// batched: one `ready()` after many events costs one message per peer and one write.
 ///
-/// The way of an entry: `propose` appends it at the leader; `ready` sends it (Replication.swift) and has it written;
-/// followers append it and reply once it is durable (Following.swift); a majority of replies commits it
-/// (Replication.swift); `ready` hands it out to be applied.
+/// An entry takes this path: `propose` appends it on the leader, and `ready` sends it (Replication.swift) and requests
+/// the disk write. Followers append it and reply once it is durable (FollowerState.swift). A majority of replies
+/// commits it (Replication.swift), and `ready` returns it to be applied.
 package struct Raft: Hashable, Sendable {
     let settings: Settings
     var random: RandomSource
-    /// The latest instant that the core was told.
+    /// The latest time that was passed to the core.
     var now: Instant
 
-    /// Its term is never below that of an entry in the log.
+    /// The persistent Raft state. Its term is never lower than the term of any entry in the log.
     package internal(set) var hardState: HardState
     var log: RaftLog
     var writes: WriteTracker
-    /// `log.base` ≤ `applied` ≤ `handedOut` ≤ `commit` ≤ `log.last`, and none of the three ever falls.
+    /// The commit index. The invariant is `log.base` ≤ `applied` ≤ `applying` ≤ `commit` ≤ `log.last`, and the three
+    /// indexes in the middle never decrease.
     package internal(set) var commit: LogIndex
-    /// Handed out to be applied through here, and applied through here.
+    /// The highest index that `ready()` has returned to be applied.
     var handedOut: LogIndex
     package internal(set) var applied: LogIndex
 
-    /// This node exactly while it has `leadership`.
+    /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
     var leader: NodeID?
     var following: Following
-    /// At most one of the two is there. Who asks for votes, or leads, has voted for itself.
+    /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
+    /// itself.
     var campaign: Campaign?
     var leadership: Leadership?
-    /// When a voter that is not a leader campaigns.
+    /// The time at which this node starts an election, if it is a voter and not the leader.
     var electionDeadline: Instant
     var contact: LeaderContact
-    /// Every lease of this and earlier terms has been given up.
+    /// The term up to which all leases are known to have been released.
     var releasedThrough = Term.zero
     var promise: LeasePromise?
-    /// Nodes that shall lead only when no other can.
+    /// The nodes that should become leader only if no other voter can.
     var spared: Set<NodeID> = []
-    /// Of this node or another, since the start.
+    /// The newest term in which this node was leader or heard from one since it started.
     var newestLed = Term.zero
     let startedAt: Instant
     var borrowed: Borrowed?
-    /// Nil until the host takes part in lending.
+    /// The host's borrowing preferences, or nil until the host takes part in lending.
     var wish: BorrowerWish?
-    /// This process, as those who lend to it know it. One that takes another's place goes on with what that was granted.
+    /// The random ID by which lenders identify this process. A replacement process adopts it and so keeps the grants.
     var boot: UInt64
-    /// The log was known through here at the start, without knowing what of it is committed.
+    /// The last index of the log that was recovered at startup, whether committed or not.
     let recoveredThrough: LogIndex
-    /// The node served nothing beyond this entry before it started.
+    /// The position that replay must reach. Before the restart, this node served no state beyond this entry.
     var replayTarget = LogPosition.zero
     var commitToRecord = LogIndex.zero
 
     var plausibility = Plausibility()
-    /// What the log can still take on the disk, beyond what is under way; `max` while nobody needs to count.
+    /// The disk space that remains for the log after the writes in flight, or `Int.max` while space is plentiful.
     package var room = Int.max
-    /// False where only reads use the lease. Without other members there are no heartbeats then, and reads begin their own.
+    /// Whether the host uses the lease for anything but reads. If not, a single-node cluster runs no periodic heartbeat
+    /// rounds, and each read starts its own.
     package var hostNeedsLease = true
     var readsAwaitingApply: [ServedRead] = []
     var output = Ready()
 
-    /// - Parameter continuation: of the process whose place this one takes; nil for any other start.
+    /// - Parameter resumeState: The state of the process that this one replaces, or nil for a normal start.
     package init(
         _ settings: Settings, recovered: RecoveredState, continuing continuation: Continuation? = nil, at now: Instant
     ) {
@@ -108,7 +111,6 @@ package struct Raft: Hashable, Sendable {
         }
     }
 
-    /// When `tick` wants to be called at the latest.
     package var nextDeadline: Instant {
         if handedOut < commit { return now }
         if let leadership {
@@ -119,7 +121,7 @@ package struct Raft: Hashable, Sendable {
         return min(electionDeadline, campaign?.retryAt ?? .distantFuture)
     }
 
-    /// Takes a message from another node. The host vouches for `sender`.
+    /// Processes a message from another node. The caller is responsible for authenticating `sender`.
     package mutating func step(_ message: Message, from sender: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard sender != id, believes(message, from: sender) else { return }
@@ -147,7 +149,7 @@ package struct Raft: Hashable, Sendable {
         }
     }
 
-    /// Tells the time. Harmless when called early.
+    /// Advances the clock and runs the timers that are due. Calling this early is harmless.
     package mutating func tick(at now: Instant) {
         advanceClock(to: now)
         expireLoans()
@@ -158,7 +160,7 @@ package struct Raft: Hashable, Sendable {
         }
     }
 
-    /// All tickets up to and with this one are durable.
+    /// Reports that all writes up to and including `ticket` are durable.
     package mutating func persisted(_ ticket: WriteTicket.ID, at now: Instant) {
         advanceClock(to: now)
         writes.finished(through: ticket)
@@ -168,14 +170,14 @@ package struct Raft: Hashable, Sendable {
         advanceCommit()
     }
 
-    /// The state machine holds everything through `index`.
+    /// Reports that the state machine has applied all entries up to `index`.
     package mutating func applied(through index: LogIndex, at now: Instant) {
         advanceClock(to: now)
         applied = max(applied, min(index, handedOut))
         serveAppliedReads()
     }
 
-    /// Collects what has to be done since the last call.
+    /// Returns the work that has accumulated since the previous call.
     package mutating func ready() -> Ready {
         if leadership != nil {
             sendWantedHeartbeats()
@@ -187,14 +189,15 @@ package struct Raft: Hashable, Sendable {
         let through = min(commit, LogIndex(handedOut.number + UInt64(limits.appliesPerReady)))
         output.committed = Array(log.entries(handedOut.next, through: through))
         handedOut = through
-        // What came since may have gone beyond it.
+        // Events since the snapshot arrived may have made it obsolete.
         if let snapshot = output.restore, snapshot.index <= commit || leadership != nil { output.restore = nil }
         assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "")")
         defer { output = Ready() }
         return output
     }
 
-    /// Of those that stand at the fields. Debug builds and tests assert them, and the simulator checks them after each event.
+    /// A description of the first violated invariant of the core's state, or nil if all hold. Debug builds and tests
+    /// assert this, and the simulator checks it after every event.
     package var brokenInvariant: StaticString? {
         if term < log.last.term { return "an entry of a later term" }
         if applied < log.base.index { return "compacted what is not applied" }
@@ -216,7 +219,7 @@ package struct Raft: Hashable, Sendable {
         output.failedProposals.append(FailedProposal(id: proposal, reason: reason))
     }
 
-    /// The commit index never falls and never leaves the log.
+    /// Advances the commit index. It never decreases and never passes the end of the log.
     mutating func commit(through index: LogIndex) {
         commit = max(commit, min(index, log.last.index))
     }

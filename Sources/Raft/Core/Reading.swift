@@ -1,19 +1,20 @@
 import Posix
 
-/// A read at the leader that waits to be confirmed.
+/// A read for which the leader has yet to confirm that it is still the leader.
 struct WaitingRead: Hashable, Sendable {
     var id: ReadID
-    /// Who asked; nil for this node.
+    /// The node that requested the read, or nil for a local read.
     var asker: NodeID?
-    /// A majority's answer to this round of heartbeats, or to a later one, proves that leadership lasted until after
-    /// the read was asked for.
+    /// The first heartbeat round after the request. Once a majority acknowledges this round or a later one, this node
+    /// was provably still the leader when the read arrived.
     var round: UInt64
 }
 
-/// Linearizable reads: under the lease at once, otherwise by ReadIndex (dissertation, section 6.4).
+/// Linearizable reads. They are served immediately under a valid lease, and through ReadIndex otherwise (Raft thesis
+/// section 6.4).
 extension Raft {
-    /// Asks for a linearizable read at any node; answered by `Ready.servedReads` or `Ready.failedReads`.
-    /// Messages may be lost: the host bounds its waiting and may ask again.
+    /// Requests a linearizable read on any node. The result appears in `Ready.servedReads` or `Ready.failedReads`.
+    /// Messages can be lost, so the host needs a timeout and may retry.
     package mutating func read(_ id: ReadID, at now: Instant) {
         advanceClock(to: now)
         if leadership == nil, let leader {
@@ -44,7 +45,8 @@ extension Raft {
 
     private var readsAreLeased: Bool { lease?.isHeld(at: now) == true }
 
-    /// Before the term's first entry is committed the leader does not know what is (etcd#7331).
+    /// Serves the reads for which leadership is confirmed. None is served before the term's first entry is committed,
+    /// because until then the leader does not know the true commit index (etcd#7331).
     mutating func serveWaitingReads() {
         guard let leadership, !leadership.waitingReads.isEmpty, commit >= leadership.firstOfTerm else { return }
         let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id) } ?? .never

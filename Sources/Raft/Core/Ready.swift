@@ -1,20 +1,23 @@
 import Posix
 
-/// What the host has to do now, in this order: withdraw what is tied to `surrenderedLease`; send `messages`; queue
-/// `write` for the disk; apply `committed`; restore `restore`; answer reads and proposals. Nothing here waits for
-/// the disk: what may be said only after a write, the core says once `Raft.persisted` tells that the write is done.
+/// The work that the Raft core asks its driver to do, like `Ready` in etcd/raft.
+///
+/// The required order is: withdraw everything tied to `surrenderedLease`, send `messages`, queue `write`, apply
+/// `committed`, install `restore`, and complete reads and proposals. No step waits for the disk. The core holds back
+/// messages that depend on a write until `Raft.persisted` reports that write.
 package struct Ready: Hashable, Sendable {
     package var messages: [Envelope] = []
     package var write: WriteTicket?
-    /// In order and without gap; then call `Raft.applied(through:)`.
+    /// The entries to apply, in order and without gaps. Call `Raft.applied(through:)` afterwards.
     package var committed: [Entry] = []
-    /// A snapshot from the leader, of which nothing is stored yet: replace the applied state by it and call
-    /// `Raft.restored`, or keep that state and call `Raft.refused`.
+    /// A snapshot from the leader that has not been stored yet. Either replace the applied state with it and call
+    /// `Raft.restored`, or keep the current state and call `Raft.rejected`.
     package var restore: Snapshot?
     package var servedReads: [ServedRead] = []
     package var failedReads: [FailedRead] = []
     package var failedProposals: [FailedProposal] = []
-    /// This term's lease is given up: withdraw what is tied to it, then call `Raft.leaseWithdrawn(_:at:)`.
+    /// The term whose lease was just surrendered. Withdraw everything tied to the lease, then call
+    /// `Raft.leaseWithdrawn(_:at:)`.
     package var surrenderedLease: Term?
 
     package init() {}
@@ -32,8 +35,9 @@ package struct Envelope: Hashable, Sendable {
     }
 }
 
-/// To be made durable as a whole or not at all past its last valid record, and in the order of the ids. Several
-/// tickets may be under way; one `Raft.persisted` for the newest durable one is enough.
+/// A request to make Raft state durable. Tickets must be written in ID order, and a crash may only lose what follows
+/// the last valid record. Several tickets may be in flight, and one call of `Raft.persisted` for the newest durable
+/// ticket covers them all.
 package struct WriteTicket: Hashable, Sendable {
     package struct ID: Hashable, Comparable, Sendable {
         package var number: UInt64
@@ -42,13 +46,13 @@ package struct WriteTicket: Hashable, Sendable {
     }
 
     package var id: ID
-    /// Present when it changed.
+    /// The new hard state, or nil if it is unchanged.
     package var hardState: HardState?
-    /// Received from the leader. It discards the whole log; `entries` then follow it.
+    /// A snapshot received from the leader. It replaces the whole log, and `entries` follow it.
     package var snapshot: Snapshot?
-    /// Replace everything in the log from the first one's index on.
+    /// The entries to append. They overwrite the log from the index of the first one onward.
     package var entries: [Entry]
-    /// The commit index. It is written last, so that it never points beyond the durable log.
+    /// The commit index to persist. It is written last, so that it never points beyond the durable log.
     package var commit: LogPosition?
 
     package init(id: ID, hardState: HardState?, snapshot: Snapshot?, entries: [Entry], commit: LogPosition? = nil) {
@@ -60,7 +64,7 @@ package struct WriteTicket: Hashable, Sendable {
     }
 }
 
-/// The state machine of this node has applied `index` or more, so a read of it is linearizable.
+/// A read that is now linearizable, because the local state machine has applied at least `index`.
 package struct ServedRead: Hashable, Sendable {
     package var id: ReadID
     package var index: LogIndex
@@ -91,38 +95,41 @@ package struct FailedProposal: Hashable, Sendable {
     }
 }
 
-/// All but `superseded` mean that the command was not appended: retrying is safe.
+/// The reason why a proposal failed. In every case except `superseded` the command was not appended, so retrying is
+/// safe.
 package enum ProposalFailure: Error, Hashable, Sendable {
-    /// `leader` is who the refusing node takes for the leader, nil when it knows none.
+    /// The node is not the leader. `leader` is the leader that it knows of, if any.
     case notLeader(leader: NodeID?)
-    /// Too many bytes wait to be committed: retry later.
+    /// Too many bytes are waiting to be committed. Retry later.
     case overloaded
-    /// The leader's disk has no room for it: retry when there is some.
+    /// The leader's disk has no space for the command. Retry once space has been freed.
     case diskFull
-    /// Over `Limits.proposalBytes`.
+    /// The command exceeds `RaftLimits.maxProposalBytes`.
     case tooLarge
-    /// Leadership is being handed over: retry soon.
+    /// A leadership transfer is in progress. Retry soon.
     case handingOver
-    /// Another leader's entry took its place in this node's log. Its outcome is unknown: another node may hold it.
+    /// Another leader's entry overwrote the proposal in the local log. The outcome is unknown, because another node may
+    /// still have the entry.
     case superseded
 }
 
 package enum ReadFailure: Error, Hashable, Sendable {
     case notLeader(leader: NodeID?)
-    /// Over `Limits.pendingReads`: retry later.
+    /// More than `RaftLimits.maxPendingReads` reads are waiting. Retry later.
     case overloaded
 }
 
-/// What a node finds on its disk at start.
+/// The Raft state that a node reads from its disk at startup.
 package struct RecoveredState: Sendable {
     package var hardState: HardState
     package var snapshot: Snapshot?
-    /// Without gap. Those that the snapshot covers may be there or not.
+    /// The log entries, without gaps. They may include entries that the snapshot covers.
     package var entries: [Entry]
-    /// The last commit index that was written. It is nil if it is lost, or if an earlier release used the disk last.
+    /// The last persisted commit index. It is nil if the record was lost or an older release was the last to use the
+    /// disk.
     package var commit: LogPosition?
-    /// The members to begin with, where neither snapshot nor entries name any: the same at every founding node, and
-    /// without voters at a node that joins a running cluster.
+    /// The membership to use if neither the snapshot nor the entries contain one. It is identical on all founding
+    /// nodes, and has no voters on a node that joins a running cluster.
     package var foundingMembership: Membership
 
     package init(

@@ -1,13 +1,15 @@
-/// The commit index on disk, and the replay of the log up to it after a restart.
+/// The persisted commit index, and the replay of the log up to that index after a restart.
 ///
-/// Raft itself needs no durable commit index. A node needs one to serve its last state while it has no quorum.
+/// Raft itself does not need a durable commit index. A node needs one in order to serve its last state while it has no
+/// quorum.
 extension Raft {
-    /// Asks for a commit index of at least `index` to be written to disk. `recordedCommit` reports when it is there.
+    /// Requests that a commit index of at least `index` be written to disk. `recordedCommit` advances once it is
+    /// durable.
     package mutating func recordCommit(through index: LogIndex) {
         commitToRecord = max(commitToRecord, min(index, commit))
     }
 
-    /// A restart would find the log committed through this index.
+    /// The commit index that is durable on disk and would be recovered after a restart.
     package var recordedCommit: LogIndex { writes.recordedCommit }
 
     /// True until the applied state is at least as new as any that this node served before it started.
@@ -19,10 +21,11 @@ extension Raft {
     /// True while the replay cannot finish without a leader, because the disk had no commit index.
     package var isCommitUnknown: Bool { isReplaying && commit < replayTarget.index }
 
-    /// The rest of the log, committed or not.
+    /// All log entries that are not applied yet, whether or not they are committed.
     package var unappliedEntries: [Entry] { Array(log.entries(applied.next, through: log.last.index)) }
 
-    /// The commit index for the next write. An index from the middle of the replay would understate what was served.
+    /// The commit index for the next write, or nil if none is due. None is written during replay, because it would be
+    /// lower than what the node has already served.
     var unrecordedCommit: LogPosition? {
         commitToRecord > writes.requestedCommit && !isReplaying ? commitPosition : nil
     }
@@ -31,7 +34,8 @@ extension Raft {
 }
 
 extension RaftLog {
-    /// How far the log is committed according to the disk, or nil if the record is missing or belongs to another log.
+    /// Returns the commit index according to the record on disk, or nil if the record is missing or does not match this
+    /// log.
     func commit(recorded position: LogPosition?) -> LogIndex? {
         guard let position, position.index <= base.index || holds(position) else { return nil }
         return max(base.index, position.index)

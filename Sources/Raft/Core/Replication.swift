@@ -1,9 +1,9 @@
 import Posix
 
-/// The way of entries from the leader to the others, and to commitment (Raft paper, sections 5.3 and 5.4).
+/// Log replication and commitment on the leader (Raft paper sections 5.3 and 5.4).
 extension Raft {
-    /// Proposes a command at any node. It may fail through `Ready.failedProposals`; otherwise it is done when an
-    /// entry with this id is applied. Messages may be lost: the host bounds its waiting.
+    /// Proposes a command on any node. It succeeds when an entry with this ID is applied, or fails through
+    /// `Ready.failedProposals`. Messages can be lost, so the host needs a timeout.
     package mutating func propose(_ id: ProposalID, _ command: [UInt8], at now: Instant) {
         advanceClock(to: now)
         if leadership == nil, let leader, command.count <= limits.proposalBytes {
@@ -38,10 +38,10 @@ extension Raft {
         leadership?.uncommittedWeight += entry.weight
     }
 
-    /// When what is sent now counts as lost.
+    /// The time at which a message that is sent now will be considered lost.
     var resendAt: Instant { now + timing.electionMinimum }
 
-    /// Sends each member what it lacks, as far as its window reaches.
+    /// Sends each member the entries that it lacks, as far as its flow-control window allows.
     mutating func sendAppends() {
         guard let members = leadership?.peers.indices else { return }
         for position in members {
@@ -77,11 +77,11 @@ extension Raft {
         }
     }
 
-    /// The last entry that a member is to get.
+    /// Returns the last index to replicate to `peer`. For a removed member, this is its removal entry.
     private func end(of peer: Progress) -> LogIndex { peer.departure?.through ?? log.last.index }
 
-    /// A commit that no append carries goes out by itself, under the newest round's stamp: when it is due, or at once
-    /// where somebody waits for it.
+    /// Sends a commit index that no append has carried, in a heartbeat that repeats the newest round's stamp. This
+    /// happens when the commit notice is due, or immediately if the member is waiting for the commit.
     private mutating func sendCommit(to position: Int) {
         guard let leadership else { return }
         let peer = leadership.peers[position]
@@ -91,7 +91,7 @@ extension Raft {
         send(.heartbeat(Heartbeat(term: term, stamp: leadership.stamp, commit: commit)), to: peer.id)
     }
 
-    /// Somebody waits at `member` until `index` is committed.
+    /// Records that a proposal or read on `member` is waiting for `index` to be committed.
     mutating func noteWaiting(at member: NodeID, for index: LogIndex) {
         guard let position = leadership?.index(of: member), let peer = leadership?.peers[position] else { return }
         leadership?.peers[position].awaitedCommit = max(peer.awaitedCommit, index)
@@ -108,7 +108,8 @@ extension Raft {
         }
     }
 
-    /// A member's durable and matching log only grows within a term: older news changes nothing.
+    /// Records a member's match index and advances the commit index if possible. A match index only grows within a
+    /// term, so stale reports have no effect.
     mutating func noteMatch(_ index: LogIndex, of position: Int, byAppend: Bool) {
         guard index <= log.last.index else { return }
         let resendAt = self.resendAt
@@ -127,13 +128,14 @@ extension Raft {
         case .snapshot: return
         }
         let ceiling = min(hint.index, rejected.previous)
-        // Where the ceiling lies in the compacted part, so does the place from which the member needs entries.
+        // If `ceiling` lies in the compacted part of the log, so does the first entry that the member needs.
         let meeting = min(ceiling, log.lastPosition(atOrBefore: ceiling, term: hint.term).index)
         leadership?.peers[position].probe(from: meeting.next)
     }
 
-    /// Commits the newest entry of this term that a majority holds durably, and with it all before (paper, 5.4.2:
-    /// entries of earlier terms are never committed by counting). The leader counts like any other: once durable.
+    /// Commits the newest entry of the current term that is durable on a majority, and with it all earlier entries.
+    /// Entries of earlier terms are never committed by counting replicas (Raft paper section 5.4.2). The leader's own
+    /// copy also counts only once it is durable.
     mutating func advanceCommit() {
         guard let leadership, now >= leadership.claimableFrom else { return }
         let reached = membership.majorityValue { node in

@@ -1,16 +1,16 @@
-/// What of the log's room on a nearly full disk is kept for what. Equal machines fill up together: without votes, and the first
-/// entries of a new leader, nobody could lead them.
+/// The free-space thresholds for the log on a nearly full disk. They reserve space for votes and a new leader's first
+/// entries. Identical machines fill up at the same time, so without that reserve no leader could be elected.
 enum RoomLimit {
-    /// A leader takes commands only while more than this is left.
+    /// A leader accepts a proposal only if this many bytes remain free afterwards.
     static let command = 2 << 20
-    /// Below this the disk counts as full for people: only small commands may still fit.
+    /// Below this many free bytes the disk is reported as full, although small commands may still fit.
     static let full = command + (256 << 10)
-    /// A follower takes what a leader had taken only while more than this is left.
+    /// A follower accepts commands from the leader only if this many bytes remain free afterwards.
     static let entries = 1 << 20
 }
 
 extension Raft {
-    /// Whether this node can write these down, and votes after them.
+    /// Returns whether this node can write `entries` and still has disk space for votes afterwards.
     func hasRoom(for entries: ArraySlice<Entry>) -> Bool {
         guard room < .max, entries.contains(where: \.isCommand) else { return true }
         return entries.reduce(RoomLimit.entries) { $0 + $1.weight } <= room

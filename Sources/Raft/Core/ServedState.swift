@@ -1,9 +1,9 @@
-/// Decides which version of the applied state a node serves, so that no restart takes it back to an older one.
+/// Decides which version of the applied state a node serves, so that a restart never reverts to an older one.
 ///
-/// A change that clients depend on is served once the commit index that covers it is on disk. Other changes are served at
-/// once, unless they follow one that still waits.
+/// A change that clients depend on is served once a commit index that covers it is on disk. Other changes are served
+/// immediately, unless they follow a change that is still waiting.
 package struct ServedState<State> {
-    /// Nil until the log is replayed.
+    /// The state to serve, or nil until the log has been replayed.
     package private(set) var current: State?
     /// The state that is served next. Later changes do not replace it, so a steady stream of them cannot starve it.
     private var waiting: (lastChange: LogIndex, state: State)?
@@ -11,11 +11,13 @@ package struct ServedState<State> {
 
     package init() {}
 
-    /// Serves `state`, the result of the whole log, until a leader says how much of the log is committed.
+    /// Serves `state`, the result of applying the whole log, until a leader reveals how much of the log is committed.
     package mutating func presume(_ state: State) { current = state }
 
-    /// Follows the applied state. Returns true if `current` has caught up with changes that were applied earlier.
-    /// - Parameter lastChange: the newest entry in `applied` that has to survive a restart.
+    /// Updates `current` from the applied state.
+    ///
+    /// - Parameter lastChange: The newest entry in `applied` that must survive a restart.
+    /// - Returns: True if `current` has caught up with changes that were applied earlier.
     package mutating func follow(_ applied: State, lastChange: LogIndex, recordedCommit: LogIndex, isReplaying: Bool)
         -> Bool
     {

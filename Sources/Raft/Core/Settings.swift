@@ -1,11 +1,11 @@
 import Posix
 
-/// What a node's core is told once, at start.
 package struct Settings: Hashable, Sendable {
     package var id: NodeID
     package var timing: Timing
     package var limits: Limits
-    /// Seeds the core's random generator. Must differ at each start: vote attempts are told apart by it.
+    /// The seed of the core's random number generator. It must differ at every start, because campaign IDs are derived
+    /// from it.
     package var seed: UInt64
 
     package init(id: NodeID, timing: Timing = .lan, limits: Limits = Limits(), seed: UInt64) {
@@ -16,71 +16,74 @@ package struct Settings: Hashable, Sendable {
     }
 }
 
-/// The periods of a cluster; equal on all its nodes.
+/// The intervals and timeouts of a Raft cluster. They must be identical on all nodes.
 package struct Timing: Hashable, Sendable {
-    /// From one round of heartbeats to the next.
     package var heartbeat: Nanoseconds
-    /// How long a leader may act on its own, from the sending of the newest heartbeat that a quorum acknowledged.
+    /// How long a leader may act alone, measured from sending the newest heartbeat that a quorum acknowledged.
     package var lease: Nanoseconds
-    /// A follower that hears nothing for a time drawn between these two asks for a pre-vote (Succession.swift).
+    /// The lower bound of the randomized election timeout, after which a follower starts a pre-vote (see
+    /// Succession.swift).
     package var electionMinimum: Nanoseconds
     package var electionMaximum: Nanoseconds
-    /// What a new leader waits on top of an old lease, for a host that is late to withdraw what is tied to it.
+    /// The extra time that a new leader waits after an old lease, in case the old host is late in withdrawing what is
+    /// tied to it.
     package var margin: Nanoseconds
-    /// On evidence that the leader's process is gone, the voters campaign one such step after the other.
+    /// The delay between the campaigns of successive voters once there is proof that the leader's process is dead.
     package var evidenceStagger: Nanoseconds
-    /// A commit that no append carries is told so much later, unless somebody is known to wait for it: meanwhile the
-    /// leader answers its client, and the next append may carry it.
+    /// How long the leader delays announcing a commit that no append has carried, unless a member is waiting for it.
+    /// Meanwhile the leader responds to its client, and the next append may carry the commit index.
     package var commitNotice = Nanoseconds.milliseconds(1)
-    /// The one long lease that a leader may ask for, for the pause in which another process takes its place (Pause.swift).
+    /// The duration of the long lease that a leader may request to cover the replacement of its process (see
+    /// LongLease.swift).
     package var pause = Nanoseconds.seconds(2)
-    /// A leader whose disk has not finished a write for this long steps down. Well above the lease: a leader does not
-    /// wait for its own disk to commit, so a short stall of it is not felt, and changing the leader is.
+    /// A leader steps down if a disk write takes longer than this. The value is well above the lease duration: a leader
+    /// can commit without its own disk, so clients do not notice a short stall, but they do notice a leader change.
     package var diskStall: Nanoseconds
 
-    /// For nodes on one network. Needs a host that runs its threads within some 20 ms.
+    /// The profile for nodes on one local network. The machine must schedule threads within about 20 ms.
     package static let lan = Timing(
         heartbeat: .milliseconds(10), lease: .milliseconds(40), electionMinimum: .milliseconds(50),
         electionMaximum: .milliseconds(75), margin: .milliseconds(5), evidenceStagger: .milliseconds(4))
 
-    /// For clusters that are idle most of the time.
+    /// The profile for clusters that are idle most of the time.
     package static let calm = Timing(
         heartbeat: .milliseconds(40), lease: .milliseconds(90), electionMinimum: .milliseconds(100),
         electionMaximum: .milliseconds(150), margin: .milliseconds(5), evidenceStagger: .milliseconds(4))
 
-    /// For nodes on one switch that run the consensus thread within some 8 ms, which takes SCHED_FIFO on busy hosts.
+    /// The profile for nodes on one switch. The consensus thread must be scheduled within about 8 ms, which requires
+    /// SCHED_FIFO on busy machines.
     package static let fast = Timing(
         heartbeat: .milliseconds(5), lease: .milliseconds(20), electionMinimum: .milliseconds(25),
         electionMaximum: .milliseconds(34), margin: .milliseconds(3), evidenceStagger: .milliseconds(3))
 
-    /// For busy or virtual hosts, whose disks are often shared too.
+    /// The profile for busy or virtual machines, which often have shared disks too.
     package static let cautious = Timing(
         heartbeat: .milliseconds(50), lease: .milliseconds(250), electionMinimum: .milliseconds(300),
         electionMaximum: .milliseconds(450), margin: .milliseconds(20), evidenceStagger: .milliseconds(10),
         diskStall: .seconds(5))
 
-    /// For nodes with up to some 150 ms between them.
+    /// The profile for nodes with up to about 150 ms of latency between them.
     package static let wan = Timing(
         heartbeat: .milliseconds(200), lease: .milliseconds(1200), electionMinimum: .milliseconds(1500),
         electionMaximum: .milliseconds(2500), margin: .milliseconds(50), evidenceStagger: .milliseconds(300),
         diskStall: .seconds(5))
 
-    /// How long a lease can last after any voter's last contact with its holder, on any node's clock, plus the
-    /// margin. Each clock's rate is within 1 % of true time: the holder's may be slow and the waiting node's fast,
-    /// so the factor has to exceed 1.01 / 0.99.
+    /// The maximum time that a lease can last after a voter's last contact with the leader, on any node's clock, plus
+    /// the margin. Each clock runs within 1% of true time. The leader's may be slow and the waiting node's fast, so the
+    /// factor must exceed 1.01 / 0.99.
     package var leaseGuard: Nanoseconds { lease * 103 / 100 + margin }
 
-    /// The same for a long lease.
+    /// The maximum time that a long lease can last on any node's clock, allowing for clock drift, plus the margin.
     package var pauseGuard: Nanoseconds { pause * 103 / 100 + margin }
 
     package enum Fault: Error, Equatable, Sendable {
-        /// heartbeat · 2 > lease: one lost heartbeat would end the lease.
+        /// The heartbeat interval exceeds half the lease duration, so one lost heartbeat would end the lease.
         case heartbeatTooLongForLease
-        /// leaseGuard ≥ electionMinimum: voters would campaign while they have to refuse votes.
+        /// `leaseWaitTime` is not below the minimum election timeout, so voters would campaign while they still have to
+        /// reject votes.
         case leaseTooLongForElection
         case electionRangeEmpty
         case zeroPeriod
-        /// lease > pause: a long lease would be none.
         case pauseShorterThanLease
     }
 
@@ -97,7 +100,6 @@ package struct Timing: Hashable, Sendable {
         self.diskStall = diskStall
     }
 
-    /// Refuses periods that do not fit together.
     package func validate() throws(Fault) {
         if heartbeat == .zero || evidenceStagger == .zero { throw .zeroPeriod }
         if heartbeat * 2 > lease { throw .heartbeatTooLongForLease }
@@ -107,33 +109,29 @@ package struct Timing: Hashable, Sendable {
     }
 }
 
-/// The bounds on everything that the core stores or sends.
+/// The size limits on everything that the Raft core stores or sends.
 package struct Limits: Hashable, Sendable {
-    /// Entries in one append message.
     package var messageEntries = 1024
-    /// Command bytes in one append message; a single larger entry goes alone.
+    /// The maximum size of the entries in one append message. A larger entry is sent on its own.
     package var messageBytes = 512 << 10
-    /// Append messages under way to one peer.
     package var messagesInFlight = 64
-    /// Command bytes under way to one peer.
+    /// The maximum size of the unacknowledged entries sent to one peer.
     package var bytesInFlight = 8 << 20
-    /// One command.
     package var proposalBytes = 4 << 20
-    /// Command bytes in the leader's log that are not committed; beyond, proposals are refused.
+    /// The size of the uncommitted entries in the leader's log at which it starts to reject proposals.
     package var uncommittedBytes = 32 << 20
-    /// Reads that wait, for a quorum or for the state machine.
+    /// The maximum number of reads that may wait for a quorum or for the state machine.
     package var pendingReads = 4096
     package var snapshotChunkBytes = 256 << 10
     package var snapshotChunksInFlight = 4
-    /// A snapshot that a leader offers.
+    /// The maximum size of a snapshot that a follower accepts from the leader.
     package var snapshotBytes = 256 << 20
-    /// Entries kept below a snapshot, for followers that trail a little.
+    /// The number of entries that compaction keeps before a snapshot, so that slightly lagging followers can catch up
+    /// from the log.
     package var retainedEntries: UInt64 = 1000
-    /// Lent to one node.
     package var rights = 64
-    /// Nodes of a cluster, learners included.
+    /// The maximum number of cluster members, including learners.
     package var members = 32
-    /// Committed entries handed out by one `ready()`.
     package var appliesPerReady = 1024
 
     package init() {}

@@ -1,19 +1,20 @@
 import Posix
 
-/// A snapshot on its way to a member. It stays the same one when the leader takes a newer one meanwhile.
+/// The leader's state while it sends a snapshot to a member. The transfer keeps using this snapshot even if the leader
+/// takes a newer one.
 struct SnapshotSending: Hashable, Sendable {
     let snapshot: Snapshot
-    /// The member holds all bytes before this.
+    /// The number of bytes that the member has acknowledged.
     var received = 0
-    /// The next byte to send.
+    /// The offset of the next byte to send.
     var next = 0
-    /// All chunks have been sent once; an empty state is one empty chunk.
+    /// Whether every chunk has been sent at least once. An empty state is sent as one empty chunk.
     var isSent = false
 
     init(snapshot: Snapshot) { self.snapshot = snapshot }
 }
 
-/// A snapshot on its way in. It lives in memory only: after a restart the leader begins again.
+/// A snapshot that a follower is receiving. It is only held in memory, so the transfer starts over after a restart.
 struct SnapshotReceiving: Hashable, Sendable {
     var last: LogPosition
     var membership: Membership
@@ -34,7 +35,8 @@ struct SnapshotReceiving: Hashable, Sendable {
     }
 }
 
-/// Snapshots in chunks (Raft paper, section 7), on the bulk lane, resumed where the member says.
+/// Chunked snapshot transfer (InstallSnapshot, Raft paper section 7). Chunks use the bulk lane, and a transfer resumes
+/// at the offset that the follower reports.
 extension Raft {
     mutating func sendSnapshotChunks(to position: Int) {
         guard let peer = leadership?.peers[position], case .snapshot(var sending) = peer.mode else { return }
@@ -66,7 +68,8 @@ extension Raft {
         else { return }
         let received = Int(reply.received)
         if received < sending.received {
-            // The member restarted and lost what it had, or an old reply came late: both go on from there.
+            // Either the member restarted and lost its data, or a stale reply arrived late. In both cases, resume from
+            // the reported offset.
             sending.next = received
             sending.isSent = false
         }
@@ -87,7 +90,8 @@ extension Raft {
             return
         }
         if let refused = following.refusedSnapshot, refused.last == chunk.last, now < refused.until {
-            // As if all were here: the leader then sends nothing but its end, from time to time.
+            // Pretend that the whole snapshot has arrived. The leader then only resends an empty final chunk from time
+            // to time.
             let reply = SnapshotReply(term: term, last: chunk.last, received: chunk.totalBytes)
             return send(.snapshotReply(reply), to: sender)
         }
@@ -103,8 +107,8 @@ extension Raft {
         }
     }
 
-    /// The applied state is that of `Ready.restore`, which now replaces the log too. It is acknowledged, as an append is,
-    /// once durable.
+    /// Reports that the host has loaded the snapshot from `Ready.restore`, which now also replaces the log. Like an
+    /// append, the snapshot is acknowledged once it is durable.
     package mutating func restored(_ snapshot: Snapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
@@ -116,8 +120,8 @@ extension Raft {
         applied(through: snapshot.index, at: now)
     }
 
-    /// `Ready.restore` can not be taken over, and everything is as it was before. It is asked for again after a while: what
-    /// hindered it may be gone by then, or another leader have another one.
+    /// Reports that the host could not load the snapshot from `Ready.restore` and has kept its state. The snapshot is
+    /// requested again later, because the cause may be gone by then or a new leader may have a different one.
     package mutating func refused(_ snapshot: Snapshot, at now: Instant) {
         advanceClock(to: now)
         following.refusedSnapshot = RefusedSnapshot(last: snapshot.position, until: self.now + Self.snapshotPause)
@@ -125,14 +129,14 @@ extension Raft {
 
     private static var snapshotPause: Nanoseconds { .seconds(10) }
 
-    /// What a snapshot of the state applied so far is made of, with the host's bytes.
+    /// Combines the host's encoded `state` with the index, term and membership of the last applied entry.
     package func snapshot(ofAppliedState state: [UInt8]) -> Snapshot {
         Snapshot(
             index: applied, term: log.term(at: applied) ?? log.base.term, membership: log.membership(at: applied),
             state: state)
     }
 
-    /// This snapshot of the own state is durable: the log before it may go.
+    /// Reports that a locally taken snapshot is durable, and compacts the log that it covers.
     package mutating func snapshotTaken(_ snapshot: Snapshot, at now: Instant) {
         advanceClock(to: now)
         guard snapshot.index > snapshotIndex, snapshot.index <= applied else { return }
@@ -141,7 +145,7 @@ extension Raft {
 }
 
 extension SnapshotChunk {
-    /// Not larger than allowed, and not beyond its own end.
+    /// Returns whether the snapshot is within the size limit and this chunk lies within the snapshot.
     fileprivate func isWellFormed(within limits: Limits) -> Bool {
         guard totalBytes <= UInt64(limits.snapshotBytes), offset <= totalBytes else { return false }
         return UInt64(bytes.count) <= totalBytes - offset

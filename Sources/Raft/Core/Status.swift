@@ -1,20 +1,19 @@
 import Posix
 
-/// What a node does in its term.
 package enum Role: Equatable, Sendable {
     case follower
-    /// Asks whether it would win, without disturbing anyone.
+    /// The node is running a pre-vote, which tests whether it could win without disrupting the cluster.
     case preCandidate
     case candidate
     case leader
 }
 
-/// The right to act alone, for instance to hold an address or to answer reads.
+/// The period during which a leader may act alone, for example to hold a virtual address or serve reads.
 package struct Lease: Equatable, Sendable {
     package var term: Term
-    /// On this node's clock. Has to be compared with the present at each use.
+    /// The end of the lease on the local clock. Compare it with the current time before every use.
     package var validUntil: Instant
-    /// Until then an earlier leader's lease may last: nothing may be claimed.
+    /// The time until which an earlier leader's lease may be valid. Nothing may be claimed before it.
     package var claimableFrom: Instant
 
     package init(term: Term, validUntil: Instant, claimableFrom: Instant) {
@@ -26,7 +25,7 @@ package struct Lease: Equatable, Sendable {
     package func isHeld(at now: Instant) -> Bool { claimableFrom <= now && now < validUntil }
 }
 
-/// A copy of what the outside may want to know of the core.
+/// A copy of the externally visible state of the Raft core.
 package struct Status: Sendable {
     package var id: NodeID
     package var role: Role
@@ -35,53 +34,54 @@ package struct Status: Sendable {
     package var commit: LogIndex
     package var applied: LogIndex
     package var last: LogPosition
-    /// Through here this node's own log is durable.
+    /// The highest index that is durable in the local log.
     package var durable: LogIndex
     package var snapshot: LogIndex
-    /// The commit index on this node's disk.
+    /// The commit index that is durable on the local disk.
     package var recordedCommit: LogIndex
-    /// The applied state may still be older than one that this node served before it started.
+    /// Whether the applied state may still be older than one that this node served before it restarted.
     package var isReplaying: Bool
-    /// In force, committed or not.
+    /// The effective membership, which may not be committed yet.
     package var membership: Membership
     package var committedMembership: Membership
-    /// Only at a leader that has not given it up.
+    /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
     package var lease: Lease?
-    /// The end of the long lease that a majority promised this leader (Pause.swift).
+    /// The end of the long lease that a majority has promised this leader, if any (see LongLease.swift).
     package var pauseEnd: Instant?
-    /// At a leader, whether a quorum answered within the election timeout; at others, whether a leader is known.
+    /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
+    /// known.
     package var hasQuorum: Bool
-    /// Known to a leader, otherwise empty.
+    /// The status of the other members. The list is empty unless this node is the leader.
     package var peers: [PeerStatus]
-    /// What this node may use beside what it has by its own lease.
+    /// The resources that a leader has lent to this node, as opposed to those that it holds under its own lease.
     package var borrowed: Borrowed?
     package var lending: LendingStatus
-    /// At a leader, to whom it would hand leadership.
+    /// The voter to which this leader would transfer leadership, or nil on other nodes.
     package var nextLeader: NodeID?
 
-    /// Whether the committed membership has this node: a node that was removed learns it from this.
+    /// Whether the committed membership includes this node. This is how a node learns that it was removed.
     package var isMember: Bool { committedMembership.contains(id) }
 }
 
 package struct PeerStatus: Sendable {
     package var id: NodeID
-    /// Through here the peer's log is durable and matches.
+    /// The highest index at which the peer's log is durable and matches the leader's.
     package var matched: LogIndex
     package var lastContact: Instant
     package var receivesSnapshot: Bool
-    /// It would use rights, as far as it said in this term.
+    /// Whether the peer has reported in this term that it is willing to borrow resources.
     package var isWilling: Bool
-    /// What it does not want any more.
+    /// The granted resources that the peer no longer wants.
     package var returned: [Right]
-    /// What it may use now, or with a grant to come. Of this term: for earlier ones see `LendingStatus`.
+    /// The resources that the peer may use now or will receive with the next grant. Only this term's loans are
+    /// included. See `LendingStatus` for earlier terms.
     package var claims: [Right]
-    /// Those of `claims` that it has been granted.
+    /// The resources in `claims` that have already been granted to the peer.
     package var granted: [Right]
-    /// It asks for long grants.
     package var pauses: Bool
-    /// What it has been granted lasts long, and it knows.
+    /// Whether the peer has acknowledged a long grant.
     package var hasLongGrant: Bool
-    /// When no long grant of this term can be used any more.
+    /// The time by which all of this term's long grants to the peer have expired.
     package var longGrantsEnd: Instant
 
     package init(
@@ -103,45 +103,46 @@ package struct PeerStatus: Sendable {
     }
 }
 
-/// What concerns rights that others have.
+/// The information that a host needs in order to lend resources safely, in particular about grants of earlier leaders.
 package struct LendingStatus: Sendable {
-    /// Everything that was committed in earlier terms is applied here; at a leader.
+    /// Whether this node is the leader and has applied everything that was committed in earlier terms.
     package var knowsState: Bool
-    /// Everything that was in the log at the start is applied here.
+    /// Whether this node has applied every entry that was in its log at startup.
     package var hasReplayed: Bool
-    /// Until then grants of earlier terms may be used; at a leader.
+    /// The time until which grants from earlier terms may be in use. It is `distantFuture` unless this node is the
+    /// leader.
     package var inheritedUntil: Instant
-    /// The same for long grants.
+    /// The time until which long grants from earlier terms may be in use. It is `distantFuture` unless this node is the
+    /// leader.
     package var longInheritedUntil: Instant
-    /// This leader goes on where a former process of its node was replaced.
+    /// Whether this leader took over the term from a previous process of the same node.
     package var isContinued: Bool
-    /// How long a grant lasts at the most, on any node's clock.
+    /// The maximum duration of a regular grant on any node's clock.
     package var grantGuard: Nanoseconds
-    /// The former leader, which uses nothing of earlier terms after `Lease.claimableFrom`. Nil where that is not known.
+    /// The previous leader, which uses no resources from earlier terms after `Lease.claimableFrom`. Nil if it is not
+    /// known.
     package var formerLeader: NodeID?
-    /// This start of the process, as the leader knows it.
+    /// The random ID by which the leader identifies this process.
     package var boot: UInt64
 }
 
-/// An operator's wish for another set of members.
 package enum MembershipChange: Equatable, Sendable {
     case addLearner(NodeID)
-    /// The node follows as a learner and becomes a voter by itself once it has caught up.
+    /// Adds a node that starts as a non-voter and is promoted automatically once it has caught up.
     case addVoter(NodeID)
-    /// A learner that has caught up becomes a voter.
+    /// Promotes a learner that has caught up to a voter.
     case promote(NodeID)
     case remove(NodeID)
 }
 
 package enum MembershipRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
-    /// Another change is not finished, or no entry of this term is committed yet: retry soon.
+    /// Another change is in progress, or no entry of this term has been committed yet. Retry soon.
     case changeUnderWay
     case alreadyMember
     case notMember
-    /// `Limits.members` are members already.
     case tooManyMembers
-    /// The learner still trails: retry soon.
+    /// The learner's log is still too far behind. Retry soon.
     case notCaughtUp
     case lastVoter
 
@@ -161,7 +162,7 @@ package enum MembershipRefusal: Error, Equatable, Sendable, CustomStringConverti
 package enum TransferRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case notLeader(leader: NodeID?)
     case alreadyUnderWay
-    /// No voter other than this node, or the named one is not a voter.
+    /// There is no other voter, or the requested target is not a voter.
     case noTarget
 
     package var description: String {
@@ -174,7 +175,7 @@ package enum TransferRefusal: Error, Equatable, Sendable, CustomStringConvertibl
 }
 
 extension Raft {
-    /// Nil where the log does not reach, or was compacted.
+    /// Returns the log entry at `index`, or nil if it is beyond the log or has been compacted.
     package func entry(at index: LogIndex) -> Entry? { log.entry(at: index) }
 
     package var status: Status {

@@ -1,16 +1,17 @@
 import Posix
 
-/// Who should lead next. No safety depends on it: it keeps voters from campaigning against each other, and spares nodes
-/// that somebody wants to service.
+/// The order in which voters become leader. Safety does not depend on it. It avoids split votes, and keeps leadership
+/// away from nodes that are due for maintenance.
 extension Raft {
-    /// Replaces the nodes that shall lead only when no other voter can.
+    /// Sets the nodes that should become leader only if no other voter can.
     package mutating func spare(_ nodes: Set<NodeID>) { spared = nodes }
 
-    /// When this node campaigns if it hears nothing more.
+    /// Returns the time at which this node campaigns unless it hears from a leader again.
     ///
-    /// Each candidate of a known leader draws within a slot of its own, with as much free time after it as the slot is long:
-    /// they hear the same last heartbeat, so that equal ranges would let two of them split the votes now and then, which
-    /// costs a whole timeout. The paper's range (section 5.2) is drawn from when nobody knows who led.
+    /// If the last leader is known, each candidate picks a random time within its own slot, and slots are separated by
+    /// gaps of the same length. All followers receive the same last heartbeat, so identical ranges would occasionally
+    /// split the vote, which costs a whole timeout. If no leader is known, the full range is used, as in the Raft paper
+    /// (section 5.2).
     mutating func drawElectionDeadline() -> Instant {
         let range = timing.electionMaximum - timing.electionMinimum
         let start = livingPromise.map { $0.term > releasedThrough ? $0.until : now } ?? now
@@ -22,19 +23,22 @@ extension Raft {
         return shortest + Nanoseconds(2 * place.rank * slot + random.next() % (slot + 1))
     }
 
-    /// How long this node lets others go first once `leader` is known to be gone; nil when it does not follow it.
+    /// Returns how long this node lets other voters campaign first once `leader` is known to be gone, or nil if this
+    /// node cannot succeed it.
     func stagger(after leader: NodeID) -> Nanoseconds? {
         place(after: leader).map { timing.evidenceStagger * $0.rank + reluctance(after: leader) }
     }
 
-    /// To whom leadership is handed where nobody was named: the voter that is closest behind.
+    /// The default target of a leadership transfer: the voter with the highest match index, preferring those that are
+    /// not deprioritized.
     var closestVoter: NodeID? {
         let others = leadership?.peers.filter { membership.voters.contains($0.id) } ?? []
         let willing = others.filter { !spared.contains($0.id) }
         return (willing.isEmpty ? others : willing).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
     }
 
-    /// Among the voters that may follow `leader`: where this node stands, and how many there are. Spared ones come last.
+    /// Returns this node's rank among the voters that may succeed `leader`, and the number of those voters.
+    /// Deprioritized voters rank last.
     private func place(after leader: NodeID) -> (rank: UInt64, candidates: UInt64)? {
         let voters = membership.allVoters
         guard id != leader, voters.contains(id) else { return nil }
@@ -46,7 +50,8 @@ extension Raft {
         )
     }
 
-    /// What a spared node waits on top, so that every other voter may try first. None where all others are spared, too.
+    /// Returns the extra time that a deprioritized node waits, so that every other voter can campaign first. It is zero
+    /// if all other voters are deprioritized too.
     private func reluctance(after leader: NodeID?) -> Nanoseconds {
         guard spared.contains(id) else { return .zero }
         let another = membership.allVoters.contains { $0 != id && $0 != leader && !spared.contains($0) }

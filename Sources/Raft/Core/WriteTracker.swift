@@ -1,21 +1,21 @@
-/// Knows what the disk was asked to hold and what it holds. Writes finish in the order of their tickets.
+/// Tracks which Raft state has been submitted to the disk and which is durable. Writes complete in ticket order.
 struct WriteTracker: Hashable, Sendable {
     private struct Pending: Hashable, Sendable {
         var id: WriteTicket.ID
         var hardState: HardState?
         var commit: LogIndex?
-        /// The part of this write that still is part of the log: cut when a later write replaces some of it, for then
-        /// the entries that this one made durable are not those that the log holds, whatever their terms (ABA).
+        /// The last index of this write that is still part of the log. It is lowered when the log is truncated, because
+        /// the entries that this write makes durable are then no longer those in the log, even if their terms match (an
+        /// ABA problem).
         var through: LogIndex
     }
 
-    /// As it is on the disk.
     private(set) var durableHardState: HardState
-    /// Through here the log in memory is on the disk.
+    /// The highest index up to which the in-memory log is durable.
     private(set) var durable: LogIndex
     private(set) var recordedCommit: LogIndex
     private(set) var requestedCommit: LogIndex
-    /// The first entry that no ticket has carried.
+    /// The index of the first entry that has not been included in any ticket.
     private var firstUnwritten: LogIndex
     private var unwrittenSnapshot: Snapshot?
     private var requestedHardState: HardState
@@ -31,19 +31,19 @@ struct WriteTracker: Hashable, Sendable {
         firstUnwritten = log.last.index.next
     }
 
-    /// Whether all that was asked of the disk about term, vote and promise is done.
+    /// Returns whether `hardState` is durable and no other hard state write is in flight.
     func isDurable(_ hardState: HardState) -> Bool {
         durableHardState == hardState && pending.allSatisfy { $0.hardState == nil }
     }
 
-    /// The log from `index` on is about to be replaced.
+    /// Records that the log is about to be overwritten from `index` onward.
     mutating func truncated(from index: LogIndex) {
         durable = min(durable, index.previous)
         firstUnwritten = min(firstUnwritten, index)
         for position in pending.indices { pending[position].through = min(pending[position].through, index.previous) }
     }
 
-    /// The log now begins after `snapshot`.
+    /// Records that `snapshot` has replaced the whole log.
     mutating func restarted(from snapshot: Snapshot) {
         durable = .zero
         firstUnwritten = snapshot.index.next
@@ -51,7 +51,7 @@ struct WriteTracker: Hashable, Sendable {
         for position in pending.indices { pending[position].through = .zero }
     }
 
-    /// What has to be written since the last ticket.
+    /// Returns a ticket for everything that has changed since the previous one, or nil if there is nothing to write.
     mutating func nextTicket(hardState: HardState, log: RaftLog, commit: LogPosition?) -> WriteTicket? {
         let changed = hardState == requestedHardState ? nil : hardState
         let entries = log.entries(firstUnwritten, through: log.last.index)

@@ -1,33 +1,34 @@
 import Posix
 
-/// Something that keeps a node from its part in the cluster, for people.
+/// A condition that keeps a node from taking part in the cluster, described for operators.
 package struct Complaint: Equatable, Sendable {
-    /// The same for as long as the same thing is wrong.
+    /// A key that identifies the problem and stays the same as long as it persists.
     package var subject: String
-    /// Changes are refused, or the next failure will be noticed; otherwise there is time.
+    /// True if changes are already being rejected or the next failure would cause an outage. False for an early
+    /// warning.
     package var isPressing = true
     package var what: String
     package var effect: String
-    /// As one types it.
+    /// A shell command that helps to diagnose the problem.
     package var command: String?
 
-    /// All subjects begin so.
+    /// The prefix of every consensus problem's `subject`.
     package static let prefix = "consensus: "
 }
 
-/// What is wrong as far as consensus knows; looked at once a second, and said in the log when it is new.
+/// Checks once per second for problems that affect consensus, and logs each one when it first appears.
 struct Complaints {
     private static let pause = Nanoseconds.seconds(1)
-    /// With less than this free, people have to do something soon.
+    /// The free disk space below which operators are warned.
     private static let scarceBytes = 64 << 20
 
     private(set) var all: [Complaint] = []
     private(set) var nextLook = Instant.zero
     private var progress = ProgressWatch()
     private var disk = DiskRoom()
-    /// Of the leader, which can not be taken over.
+    /// The index of the leader's snapshot that could not be loaded, and the reason.
     private var snapshot: (index: LogIndex, problem: String)?
-    /// Why this node's last snapshot was not saved.
+    /// The error that prevented this node's last snapshot from being saved.
     var unreadableState: DecodingFault?
 
     func isDue(at now: Instant) -> Bool { now >= nextLook }
@@ -36,7 +37,7 @@ struct Complaints {
 
     mutating func note(refused snapshot: Snapshot, _ problem: String) { self.snapshot = (snapshot.index, problem) }
 
-    /// Beside the state that is there already.
+    /// Returns whether the disk can store `snapshot` in addition to the existing data.
     func hasRoom(for snapshot: Snapshot) -> Bool { disk.files > snapshot.state.count + RoomLimit.command }
 
     mutating func look(

@@ -1,67 +1,68 @@
 import Posix
 
-/// What runs on Raft: a state machine, and whatever acts with the right of the leader. Every call comes on the
-/// consensus thread and must not block: a heartbeat waits behind it.
+/// The application that runs on top of Raft: a replicated state machine, and whatever acts under the leader's lease.
+/// Methods are called on the consensus thread and must not block, because that would delay heartbeats.
 package protocol ConsensusHost: AnyObject, SendableMetatype {
     associatedtype Outcome: Sendable
 
-    /// Throws unless `apply` can read the command. No command enters the log without this check; any thread may call it.
+    /// Throws unless `apply` can decode the command. Every command passes this check before it enters the log. It may
+    /// be called from any thread.
     static func check(_ command: [UInt8]) throws(DecodingFault)
     /// The newest applied entry whose effect must survive a restart without a quorum (see `ServedState`).
     var lastDurableChange: LogIndex { get }
     /// Called before the first turn if the commit index is unknown, with the entries that follow the restored snapshot.
     func presumeCommitted(_ entries: [Entry])
-    /// Applies a committed command. The same commands come in the same order at every node. One that can not be read
-    /// changes nothing, and the node stops: the others may have carried it out.
+    /// Applies a committed command. Every node applies the same commands in the same order. An undecodable command must
+    /// change nothing and throw. The node then stops, because other nodes may have applied the command.
     func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntry) -> Outcome
-    /// Takes a cheap copy of the applied state; the closure encodes it later, on the disk thread.
+    /// Takes a cheap copy of the applied state and returns a closure that encodes it later on the snapshot thread.
     func snapshotEncoder() -> SnapshotEncoder
-    /// Replaces the applied state by one that `snapshotEncoder` encoded, here or at another node; or leaves it as it is, and
-    /// says why.
+    /// Replaces the applied state with one that `snapshotEncoder` produced on this or another node. If it throws, the
+    /// state must be unchanged.
     func restore(_ state: [UInt8], through index: LogIndex) throws(RestoreFailure)
-    /// Comes at the end of each turn of the loop, and at the latest at the instant returned by the call before. After one
-    /// that `isSettled` only when more has changed than the ends of leases, and from time to time.
+    /// Called at the end of each turn of the consensus loop, and no later than the deadline that the previous call
+    /// returned. After a result with `isIdle` set, it is only called periodically and when something other than a lease
+    /// expiry has changed.
     func turn(_ view: TurnView) -> HostTurn
-    /// The lease of the last turn, which `isSettled`, lasts longer. Returns when `turn` is due at the latest.
+    /// Called instead of `turn` when the host is idle and the lease has merely been extended. Returns the deadline for
+    /// the next `turn`.
     func extended(_ lease: Lease) -> Instant
-    /// The lease of `term` is given up: withdraw what is tied to it, then call `RaftNode.leaseWithdrawn`.
+    /// Called when the lease of `term` is surrendered. The host must withdraw everything tied to it and then call
+    /// `RaftNode.leaseWithdrawn`.
     func surrendered(lease term: Term)
-    /// What another node last published with `RaftNode.publish(info:)`.
+    /// Delivers the latest data that another node published with `RaftNode.publish(info:)`.
     func received(info: [UInt8], from node: NodeID, at now: Instant)
-    /// What another node sent to this one with `RaftNode.send(note:to:)`.
+    /// Delivers a message that another node sent with `RaftNode.send(peerMessage:to:)`.
     func received(note: [UInt8], from node: NodeID)
-    /// Somebody has connected to the port of the node for something else than consensus, and nobody knows who it is: see
-    /// `VisitorGreeting`. The descriptor is the host's.
+    /// Hands over an unauthenticated connection to the Raft port that is not meant for consensus (see
+    /// `HostConnectionPreface`). The host takes ownership of the descriptor.
     func received(visitor: Int32, _ word: UInt64)
 }
 
-/// A committed command that this program does not know.
 package struct UnreadableEntry: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }
 }
 
-/// A state that can not be taken over.
 package struct RestoreFailure: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }
 }
 
-/// What a host wants after its turn.
+/// The host's requests to Raft at the end of a turn.
 package struct HostTurn: Sendable {
-    /// When the next one is due at the latest.
+    /// The latest time at which the host needs its next turn.
     package var deadline: Instant
-    /// What this node lends while it leads: everything, at each turn.
+    /// The resources that this node lends to each peer while it is the leader. Every turn returns the complete set.
     package var lent: [NodeID: [Right]]
-    /// To whom for long.
     package var long: Set<NodeID>
-    /// Nil where the host takes no part in lending.
+    /// The host's borrowing preferences, or nil if it does not take part in lending.
     package var wish: BorrowerWish?
-    /// The next turn would bring nothing new if only leases had got longer.
+    /// Whether the host can skip turns in which nothing happens except lease extensions.
     package var isSettled: Bool
-    /// False where the host does nothing by the right of its lease.
+    /// False if the host does nothing that requires the leader lease.
     package var needsLease: Bool
 
     package init(
@@ -77,14 +78,14 @@ package struct HostTurn: Sendable {
     }
 }
 
-/// What a host sees at the end of a turn.
+/// The consensus state that is passed to the host at the end of a turn.
 package struct TurnView: Sendable {
     package let now: Instant
     package let raft: Status
-    /// The peers with an open connection to them.
     package let connected: [NodeID]
-    /// Connections to peers that were opened until now: with another one there may be a process that heard of nothing yet.
+    /// The total number of peer connections opened so far. An increase may mean that a peer has a new process that has
+    /// not received anything yet.
     package let openedConnections: UInt64
-    /// What keeps this node, or others as it sees them, from their part in the cluster; for people.
+    /// The problems that currently keep this node or its peers from taking part in the cluster.
     package let complaints: [Complaint]
 }

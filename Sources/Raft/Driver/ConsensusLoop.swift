@@ -1,17 +1,20 @@
 import Posix
 
-/// What the loop's own helpers bring; never dropped, for each answers something that the loop asked for.
+/// A result from the disk threads or the resolver. These events are never dropped, because each one completes a request
+/// of the loop.
 private enum Arrival: Sendable {
     case disk(DiskThread<FileSystem>.Completion)
     case resolved(Resolver.Answer)
 }
 
-/// The consensus thread: it waits, takes in what arrived, lets the core and the host act on it, and sends.
+/// The event loop of the consensus thread. It feeds events to the Raft core and the host, and sends their output.
+/// Nothing in it blocks.
 ///
-/// One turn: requests and disk → control lanes → bulk lanes → time → what the core wants done → sending → the host's
-/// turn → strangers. Between turns `Pacemaker` takes care of the heartbeats. Nothing in it blocks.
-/// The clock is read anew after requests and messages were taken in, so that no read is served by a lease that had ended
-/// before it was asked for.
+/// One turn handles, in order: requests and disk completions, control lanes, bulk lanes, timers, the core's `Ready`,
+/// sending, the host's turn and unauthenticated connections. Between turns, `HeartbeatLoop` handles heartbeats.
+///
+/// The clock is read again after requests and messages have been received, so that no read is served under a lease that
+/// expired before the read was requested.
 final class ConsensusLoop<Host: ConsensusHost> {
     private enum Token {
         static var requests: UInt64 { 1 }
@@ -20,7 +23,8 @@ final class ConsensusLoop<Host: ConsensusHost> {
     }
 
     private static var gracefulStopTime: Nanoseconds { .seconds(1) }
-    /// More arrivals than the disk thread and the resolver can owe.
+    /// The mailbox capacity, which exceeds the number of results that the disk threads and the resolver can have
+    /// outstanding.
     private static var arrivalCapacity: Int { 1 << 17 }
 
     let options: RaftNodeOptions
@@ -33,9 +37,8 @@ final class ConsensusLoop<Host: ConsensusHost> {
     var writes: OutstandingWrites
     var snapshots: SnapshotSchedule
     var complaints = Complaints()
-    /// False behind an entry that can not be read.
+    /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     var mayApply = true
-    /// The disk was asked how much room it has.
     var isMeasuring = false
     var now: Instant
     private let lock: DirectoryLock
@@ -45,12 +48,13 @@ final class ConsensusLoop<Host: ConsensusHost> {
     let publish: (RaftStatus) -> Void
     let times: RaftTimes
     var leadershipLog = LeadershipLog()
-    /// The node is to stop: at once when it does not lead, otherwise when it has given that up, and then at the latest.
+    /// The deadline for stopping, or nil unless the node is stopping. The loop exits earlier as soon as the node is not
+    /// the leader.
     private var endsAt: Instant?
     private var failure: RaftNodeError?
-    /// Another process of this node is to go on: the loop ends as soon as nothing is half done.
+    /// Whether a new process is taking over this node. The loop then exits as soon as no work is in progress.
     private(set) var isBeingSuspended = false
-    /// From what the other process goes on.
+    /// The state from which the node's next process resumes. It is set when the loop has been suspended.
     private(set) var continuation: Continuation?
 
     init(
@@ -114,7 +118,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         return options.founding.voters.isEmpty && hasNothing ? .unknown : .founding
     }
 
-    /// Runs until the node is stopped, or can not go on; returns why in that case.
+    /// Runs until the node is stopped or fails, and returns the error in the latter case.
     func run() -> RaftNodeError? {
         ThreadPriority.raiseConsensus()
         do throws(SystemError) {
@@ -171,7 +175,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         _modify { yield &pacemaker.raft }
     }
 
-    /// What the core wants done did not fit into the last turn.
+    /// Whether the core has work left over that did not fit into the last turn.
     var hasMore: Bool {
         get { pacemaker.hasMore }
         set { pacemaker.hasMore = newValue }
@@ -183,7 +187,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         return endsAt <= now || raft.role != .leader
     }
 
-    /// The node can not go on: it gives up leadership, tells the others so where it can, and ends.
+    /// Stops the node after a fatal error. A leader first steps down and notifies its peers if it can.
     func fail(_ error: RaftNodeError) {
         guard failure == nil else { return }
         Log.error("raft: stopping this node: \(error)", [.event("node-failed"), .error("\(error)")])
@@ -204,7 +208,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         resolver.stop()
     }
 
-    /// Leaves everything as it is, on the disk and in the hands of the host.
+    /// Stops the loop for a new process to take over, leaving the disk state and the host's lease intact.
     private func suspend() {
         proposals.failAll(.stopping)
         reads.failAll(.stopping)
@@ -290,7 +294,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         for event in events {
             switch event {
             case .message(.proposal(let proposal), let sender) where (try? Host.check(proposal.command)) == nil:
-                // Once it is in the log, it stops whoever can not read it, this node too.
+                // Once in the log, the command would stop every node that cannot decode it, including this one.
                 Log.warning("raft: cannot read a change from node \(sender); ignoring it")
             case .message(let message, let sender):
                 raft.step(message, from: sender, at: now)
@@ -308,7 +312,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         }
     }
 
-    /// Whatever falls due by the clock alone.
+    /// Runs everything that is due: the core's timers, retries of proposals and reads, and disk stall detection.
     private func watchTime() {
         if raft.nextDeadline <= now { raft.tick(at: now) }
         for due in proposals.takeDue(at: now) { raft.propose(due.id, due.command, at: now) }
@@ -321,6 +325,6 @@ final class ConsensusLoop<Host: ConsensusHost> {
         }
     }
 
-    /// By then the answer to a read that is on its way must have been lost.
+    /// The time by which the reply to a read that is sent now is considered lost.
     private var readAgainAt: Instant { now + options.timing.electionMaximum }
 }

@@ -1,6 +1,5 @@
 import Posix
 
-/// The host's part of a turn.
 extension ConsensusLoop {
     func letHostAct() {
         let status = raft.status
@@ -12,7 +11,7 @@ extension ConsensusLoop {
                 now: .now(), raft: status, connected: peers.filter(\.isConnected).map(\.id),
                 openedConnections: transport.openedCount, complaints: complaints.all))
         pacemaker.watch.saw(status.lease, transport.turnover, turn, at: now)
-        // Before anything else happens: the host has begun to use what it does not lend any more.
+        // Update the loans first, because the host has already started to use the resources that it no longer lends.
         raft.lend(turn.lent, long: turn.long, at: now)
         raft.borrow(turn.wish, at: now)
         raft.hostNeedsLease = turn.needsLease
@@ -20,13 +19,14 @@ extension ConsensusLoop {
         publish(RaftStatus(at: now, raft: status, transport: peers))
     }
 
-    /// What changes slowly.
+    /// Runs the once-per-second work: checking for problems and free disk space, and recording commit indexes.
     private func look(_ status: Status, _ peers: [Transport.PeerState]) {
         complaints.look(
             status, peers, disbelieved: raft.disbelieved, directory: options.dataDirectory, at: now)
         for peer in status.peers { transport.note(peer.id, holds: min(peer.matched, status.commit)) }
         guard !isMeasuring, !isBeingSuspended else { return }
-        // Changes that wait for no record, such as those of the key-value store, are replayed after a restart too.
+        // Persist the commit index periodically, so that changes that do not wait for it, such as key-value writes, are
+        // also replayed after a restart.
         raft.recordCommit(through: status.commit)
         isMeasuring = true
         submit(.measure)

@@ -1,11 +1,12 @@
 import Posix
 
-/// Knows what the host saw last, and so whether there is more for it than a longer lease: most turns bring only heartbeats.
+/// Remembers what the host saw in its last turn, in order to decide whether it needs a full turn or only a lease
+/// extension. Most turns consist of nothing but heartbeats.
 package struct HostWatch {
-    /// How old the host's knowledge may get of what heartbeats change, as of when a peer was last heard.
+    /// The maximum staleness of the host's view of values that heartbeats update, such as a peer's last contact time.
     package static let refreshPause = Nanoseconds.milliseconds(250)
 
-    /// When the host's turn is due at the latest.
+    /// The latest time at which the host needs its next turn.
     package private(set) var deadline = Instant.zero
     private var lease: Lease?
     private var turnover: UInt64 = 0
@@ -14,8 +15,9 @@ package struct HostWatch {
 
     package init() {}
 
-    /// Whether nothing calls for a turn of the host, as far as nothing but heartbeats came.
-    /// - Parameter turnover: changes with each connection that is opened or ends.
+    /// Returns whether the host's turn can be skipped, given that only heartbeats have arrived.
+    ///
+    /// - Parameter connectionChanges: A counter that increases whenever a connection opens or closes.
     package func isCalm(_ lease: Lease?, _ turnover: UInt64, at now: Instant) -> Bool {
         isSettled && now < deadline && now < refreshDue && turnover == self.turnover
             && (lease == nil) == (self.lease == nil)
@@ -29,7 +31,7 @@ package struct HostWatch {
         refreshDue = now + Self.refreshPause
     }
 
-    /// Tells of a lease that lasts longer; `tell` returns when the host's turn is due now.
+    /// Calls `notify` if the lease has been extended. `notify` returns the new deadline for the host's next turn.
     package mutating func extend(_ lease: Lease?, _ tell: (Lease) -> Instant) {
         guard let lease, lease != self.lease else { return }
         self.lease = lease

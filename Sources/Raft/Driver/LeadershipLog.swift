@@ -1,6 +1,5 @@
 import Posix
 
-/// Says in the log who leads, whenever that changes.
 struct LeadershipLog {
     private var leader: NodeID?
     private var term = Term.zero

@@ -2,10 +2,11 @@ import Glibc
 import Posix
 import TLS
 
-/// What a node holds from its making on, and its consensus thread takes over.
+/// The resources that a `RaftNode` acquires when it is created and hands to its consensus thread when it starts.
 struct NodeResources: ~Copyable, Sendable {
     let options: RaftNodeOptions
-    /// Made here so that its errors are told; only the consensus thread uses it.
+    /// The node's TLS certificate. It is loaded up front so that errors are reported early. Only the consensus thread
+    /// uses it.
     nonisolated(unsafe) let certificate: NodeCertificate?
     let lock: DirectoryLock
     let storage: NodeStorage<FileSystem>
@@ -61,18 +62,18 @@ struct NodeResources: ~Copyable, Sendable {
             starts: starts, memory: memory, listener: listener, listenAddress: address)
     }
 
-    /// On all addresses of both families where none is named: a peer's name may lead to either.
+    /// Listens on `address`. The IPv4 wildcard is widened to both address families, because a peer's host name may
+    /// resolve to either.
     private static func listen(on address: SocketAddress) throws(SystemError) -> FileDescriptor {
         guard address.ip == IPAddress(v4: 0) else { return try Socket.listen(on: address) }
         do throws(SystemError) {
             return try Socket.listen(on: SocketAddress(ip: IPAddress(high: 0, low: 0), port: address.port))
         } catch {
-            // A port that is taken is told with the address that was asked for.
+            // Fall back to the configured address, so that an error such as a port in use mentions that address.
             return try Socket.listen(on: address)
         }
     }
 
-    /// Runs `body` with its error turned into one of the node.
     private static func translating<Value: ~Copyable, Failure: Error>(
         _ translation: (Failure) -> RaftNodeError, _ body: () throws(Failure) -> Value
     ) throws(RaftNodeError) -> Value {

@@ -1,6 +1,6 @@
 import Posix
 
-/// The tickets that the disk has not finished, and since when the oldest one waits.
+/// Tracks the write tickets that the disk has not completed, in order to detect a stalled disk.
 package struct OutstandingWrites {
     private let limit: Nanoseconds
     private var tickets: [(id: WriteTicket.ID, since: Instant, bytes: Int)] = []
@@ -19,13 +19,14 @@ package struct OutstandingWrites {
         isStalled = false
     }
 
-    /// When the oldest ticket will have waited for too long; `distantFuture` once that has been noticed.
+    /// The time at which the oldest write counts as stalled. It is `distantFuture` if no write is pending or the stall
+    /// was already reported.
     package var nextDeadline: Instant {
         guard !isStalled, let oldest = tickets.first else { return .distantFuture }
         return oldest.since + limit
     }
 
-    /// How long the oldest ticket has waited, once for each stall.
+    /// Returns how long the oldest write has been waiting if it has stalled. Each stall is reported only once.
     package mutating func noticeStall(at now: Instant) -> Nanoseconds? {
         guard nextDeadline <= now, let oldest = tickets.first else { return nil }
         isStalled = true

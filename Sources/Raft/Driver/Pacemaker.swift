@@ -1,17 +1,18 @@
 import Posix
 
-/// Keeps the heartbeats going as long as nothing else happens, as is nearly always so. Then the rest of a turn would find
-/// nothing to do.
+/// The inner loop of the consensus thread. It exchanges heartbeats as long as nothing else happens, which is nearly
+/// always, and so avoids full turns that would find nothing to do.
 ///
-/// It is apart from `ConsensusLoop`, and not generic, for the sake of its size: after some milliseconds of other programs all
-/// code and memory that a heartbeat needs has left the processor's caches, and to fetch it costs more than to run it.
+/// It is separate from `ConsensusLoop` and not generic in order to stay small. After a few milliseconds of other
+/// processes, the code and data that a heartbeat needs have left the CPU caches, and fetching them costs more than
+/// running them.
 final class Pacemaker {
     typealias Event = (token: UInt64, readiness: Readiness)
 
     static let timerToken: UInt64 = 0
 
     var raft: Raft
-    /// What the core wants done did not fit into the last turn, or there was none yet.
+    /// Whether the core has work left over from the last turn. It starts as true to force a first full turn.
     var hasMore = true
     var watch = HostWatch()
     private let transport: Transport
@@ -19,18 +20,19 @@ final class Pacemaker {
     private let timer: TimerDescriptor
     private let times: RaftTimes
     private let extend: (Lease) -> Instant
-    /// Of the last turn.
+    /// The time of the last turn.
     private var now = Instant.zero
-    /// Of the core, as of the last turn.
+    /// The core's lease and deadline as of the last turn.
     private var pulse = Raft.Pulse(lease: nil, deadline: .zero)
-    /// Of all but the core and the host, as of the last whole turn.
+    /// The earliest deadline of everything except the core and the host, as of the last full turn.
     private var otherDeadline = Instant.zero
-    /// What the timer will fire at; nil once it has.
+    /// The time for which the timer is armed, or nil once it has fired.
     private var armedFor: Instant?
-    /// More than the time from one heartbeat to the next.
+    /// How far ahead the armed time must be for a later deadline to leave the timer alone. It exceeds the heartbeat
+    /// interval.
     private let foresight: Nanoseconds
 
-    /// `extend` tells the host of a longer lease.
+    /// - Parameter onLeaseExtended: Notifies the host of an extended lease and returns the deadline for its next turn.
     init(
         _ raft: Raft, _ transport: Transport, _ poller: SharedPoller, _ times: RaftTimes,
         extend: @escaping (Lease) -> Instant
@@ -45,14 +47,14 @@ final class Pacemaker {
         try poller.add(timer.raw, .read, token: Self.timerToken)
     }
 
-    /// Ends a whole turn; the next one is due at `deadline`, or when core or host say so.
+    /// Ends a full turn. The next one is due at `deadline`, or earlier if the core or the host requires it.
     func endTurn(at now: Instant, next deadline: Instant) {
         self.now = now
         pulse = raft.pulse()
         otherDeadline = deadline
     }
 
-    /// Waits until there is more to do than heartbeats, and returns what has come by then.
+    /// Handles heartbeats until a full turn is needed, and returns the poller events for that turn.
     func wait() throws(SystemError) -> [Event] {
         while true {
             armTimer()
@@ -63,7 +65,7 @@ final class Pacemaker {
 
     private func armTimer() {
         let deadline = hasMore ? now : min(pulse.deadline, watch.deadline, otherDeadline)
-        // Deadlines move on with every heartbeat. The timer follows only just before it would wake the thread in vain.
+        // Deadlines advance with every heartbeat. Re-arm the timer only just before it would cause a needless wakeup.
         if let armedFor, armedFor == deadline || (armedFor < deadline && armedFor > now + foresight) { return }
         timer.arm(at: deadline)
         armedFor = deadline
@@ -73,7 +75,7 @@ final class Pacemaker {
         var isAll = !hasMore
         for event in events {
             if event.token == Self.timerToken {
-                // It is armed anew before the next wait, and with that empty.
+                // There is no need to read the timerfd: it is re-armed before the next wait, which clears it.
                 armedFor = nil
                 now = .now()
             } else if isAll {
@@ -83,7 +85,7 @@ final class Pacemaker {
         return isAll && isAtRest()
     }
 
-    /// Answers a heartbeat, or takes in an answer. False for whatever else there is.
+    /// Handles a heartbeat or heartbeat reply on the fast path. Returns false if the event needs a full turn.
     private func take(_ event: Event) -> Bool {
         guard let heard = transport.hear(event.token, event.readiness) else { return false }
         now = heard.at
@@ -102,7 +104,7 @@ final class Pacemaker {
         return false
     }
 
-    /// Whether the turn is over, once heartbeats are sent that are due.
+    /// Sends any heartbeats that are due. Returns false if a full turn is needed.
     private func isAtRest() -> Bool {
         guard now < otherDeadline, watch.isCalm(pulse.lease, transport.turnover, at: now) else { return false }
         if pulse.deadline <= now {
@@ -112,7 +114,7 @@ final class Pacemaker {
         }
         transport.flush(at: now)
         watch.extend(pulse.lease, extend)
-        // A connection may have been lost, or the host have news.
+        // Check again, because flushing may have closed a connection, or the host may have requested an earlier turn.
         return watch.isCalm(pulse.lease, transport.turnover, at: now)
     }
 }

@@ -1,15 +1,15 @@
 import Posix
 
-/// The proposals of this node that have no outcome yet.
+/// Tracks this node's proposals until they complete, including their retries and timeouts.
 package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     package typealias Completion = @Sendable (Result<Outcome, ProposalError>) -> Void
 
     private enum State {
-        /// Given to Raft.
+        /// The proposal was submitted to Raft.
         case proposed
-        /// Refused without having been appended; to be proposed again then.
+        /// The proposal was rejected without being appended, and will be resubmitted at `retryAt`.
         case refused(ProposalFailure, again: Instant)
-        /// Applied at this index, but not in effect on this node before the commit index is on its disk.
+        /// The proposal was applied at this index, but only takes effect locally once the commit index is durable.
         case applied(Outcome, at: LogIndex)
     }
 
@@ -28,9 +28,9 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
     private var sequence: UInt64 = 0
     private var pending: [ProposalID: Pending] = [:]
     private var bytes = 0
-    /// The proposals in the state `applied`.
+    /// The proposals in the `applied` state, which are waiting for the commit index to become durable.
     private var unrecorded: Set<ProposalID> = []
-    /// No deadline and no retry is due before this.
+    /// A lower bound on the next timeout or retry.
     package private(set) var nextDeadline = Instant.distantFuture
 
     package init(node: NodeID, boot: UInt64) {
@@ -38,7 +38,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         self.boot = boot
     }
 
-    /// The id to propose the command under, nil when too many wait.
+    /// Registers a proposal and returns its ID, or returns nil if too many proposals or bytes are pending.
     package mutating func add(_ command: [UInt8], deadline: Instant, _ completion: @escaping Completion) -> ProposalID?
     {
         guard pending.count < Self.countLimit, bytes + command.count <= Self.byteLimit else { return nil }
@@ -52,7 +52,8 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
 
     package mutating func applied(_ id: ProposalID, _ outcome: Outcome) { finish(id, .success(outcome)) }
 
-    /// Reports the outcome once `recorded` reaches `index`, or at the deadline: the command is committed either way.
+    /// Defers the completion until `recorded` reaches `index` or the proposal's deadline passes. The command is
+    /// committed either way.
     package mutating func applied(_ id: ProposalID, _ outcome: Outcome, awaitingRecordOf index: LogIndex) {
         guard pending[id] != nil else { return }
         pending[id]!.state = .applied(outcome, at: index)
@@ -65,7 +66,8 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         }
     }
 
-    /// A refusal that another leader may not repeat is tried again at `again`.
+    /// Handles a failed proposal. If another leader might accept it, it is retried at `retryAt`. Otherwise it completes
+    /// with an error.
     package mutating func failed(_ id: ProposalID, _ reason: ProposalFailure, again: Instant, limit: Int) {
         switch reason {
         case .notLeader, .handingOver:
@@ -79,7 +81,8 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         }
     }
 
-    /// The state came from a snapshot: what it holds of the proposals will not be applied one by one.
+    /// Fails the submitted proposals with an unknown outcome after a snapshot was installed, because entries that the
+    /// snapshot covers are never applied individually.
     package mutating func restored() {
         for (id, proposal) in pending {
             switch proposal.state {
@@ -89,7 +92,7 @@ package struct PendingProposals<Outcome: Sendable>: ~Copyable {
         }
     }
 
-    /// Ends what is overdue and returns what has to be proposed again.
+    /// Completes the proposals that have timed out, and returns those that are due for a retry.
     package mutating func takeDue(at now: Instant) -> [(id: ProposalID, command: [UInt8])] {
         guard nextDeadline <= now else { return [] }
         var due: [(id: ProposalID, command: [UInt8])] = []

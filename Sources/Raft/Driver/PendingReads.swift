@@ -1,13 +1,13 @@
 import Posix
 
-/// The linearizable reads of this node that are not served yet.
+/// Tracks this node's linearizable reads until they are served, including their retries and timeouts.
 package struct PendingReads: ~Copyable {
     package typealias Completion = @Sendable (Result<LogIndex, ReadError>) -> Void
 
     private struct Pending {
         var deadline: Instant
         var again: Instant
-        /// The last answer was a refusal, not silence.
+        /// Whether an attempt was explicitly rejected, as opposed to getting no reply.
         var isRefused = false
         var completion: Completion
     }
@@ -17,12 +17,13 @@ package struct PendingReads: ~Copyable {
     private let boot: UInt64
     private var sequence: UInt64 = 0
     private var pending: [ReadID: Pending] = [:]
-    /// Nothing is due before this.
+    /// A lower bound on the next timeout or retry.
     package private(set) var nextDeadline = Instant.distantFuture
 
     package init(boot: UInt64) { self.boot = boot }
 
-    /// The id to ask under, nil when too many wait. Asked anew at `again`, for questions and answers can be lost.
+    /// Registers a read and returns its ID, or returns nil if too many are pending. The read is retried at `retryAt`,
+    /// because requests and replies can be lost.
     package mutating func add(deadline: Instant, again: Instant, _ completion: @escaping Completion) -> ReadID? {
         guard pending.count < Self.countLimit else { return nil }
         let id = nextID()
@@ -47,7 +48,7 @@ package struct PendingReads: ~Copyable {
         }
     }
 
-    /// Ends what is overdue and returns the ids to ask anew under.
+    /// Fails the reads that have timed out, and returns new IDs for those that are due for a retry.
     package mutating func takeDue(at now: Instant, again: Instant) -> [ReadID] {
         guard nextDeadline <= now else { return [] }
         var due: [ReadID] = []

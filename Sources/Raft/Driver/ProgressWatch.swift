@@ -1,16 +1,16 @@
 import Posix
 
-/// Notices members that answer a leader's heartbeats, and yet take none of the entries that they lack.
+/// Detects members that reply to the leader's heartbeats but do not accept the entries that they lack.
 package struct ProgressWatch {
     private static let patience = Nanoseconds.seconds(3)
-    /// Who answered within this is there.
+    /// A member counts as alive if it has replied within this time.
     private static let silence = Nanoseconds.seconds(1)
 
     private var marks: [NodeID: (matched: LogIndex, since: Instant)] = [:]
 
     package init() {}
 
-    /// Looks again, once a second or so; who has taken nothing for a while.
+    /// Returns the live members whose match index has been stuck for `stuckTimeout`. Call this about once per second.
     package mutating func stuck(_ status: Status, at now: Instant) -> [NodeID] {
         guard status.role == .leader else {
             marks = [:]

@@ -2,10 +2,12 @@ import Glibc
 import Posix
 import Synchronization
 
-/// One member of a cluster: the consensus thread with its disk, its peers and the host that runs on it.
+/// One member of a Raft cluster: the consensus thread together with its storage, its peer connections and the host that
+/// runs on it.
 ///
-/// All methods may be called from any thread but `stop`, which waits for the consensus thread. Completions are called
-/// exactly once, on the consensus thread (or on the caller's, when the request can not be queued), and must not block.
+/// Methods may be called from any thread, except that `stop` waits for the consensus thread and must not be called on
+/// it. Each completion is called exactly once and must not block. It runs on the consensus thread, or on the caller's
+/// if the request cannot be queued.
 package final class RaftNode<Host: ConsensusHost>: Sendable {
     package typealias ProposalCompletion = @Sendable (Result<Host.Outcome, ProposalError>) -> Void
     package typealias ReadCompletion = @Sendable (Result<LogIndex, ReadError>) -> Void
@@ -30,10 +32,9 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         case stop(graceful: Bool)
     }
 
-    /// Requests that may wait for one turn of the loop.
     private static var capacity: Int { 1 << 14 }
 
-    /// Where the peers reach this node, with the port that was really taken.
+    /// The address on which this node listens for peers, with the port that was actually bound.
     package let listenAddress: SocketAddress
     package let identity: NodeIdentity
     private let limits: Limits
@@ -43,12 +44,13 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     private let published: Mutex<RaftStatus?>
     package let times = RaftTimes()
     private let thread = Mutex<Thread?>(nil)
-    /// Of the lock and of the listener, while the node runs; another process may go on with copies of them.
+    /// The descriptors of the data directory lock and the listener, valid while the node runs. A replacement process
+    /// can take over with duplicates of them.
     package let descriptors: (lock: Int32, listener: Int32)
-    /// What `suspend` came to.
+    /// The result of `suspend`, which the consensus thread sets as it exits.
     private let suspension = Mutex<(isSuspended: Bool, continuation: Continuation?)>((false, nil))
 
-    /// Locks and reads the data directory, and listens for the peers. Nothing runs before `start`.
+    /// Locks and reads the data directory, and opens the peer listener. No thread runs until `start` is called.
     package init(_ options: RaftNodeOptions) throws(RaftNodeError) {
         let resources = try NodeResources.open(options)
         listenAddress = resources.listenAddress
@@ -60,8 +62,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         launch = Mutex(resources)
     }
 
-    /// Starts the consensus thread, which makes the host and owns it. `ended` is called there when the node has
-    /// stopped: with the reason when it had to.
+    /// Starts the consensus thread, which creates and owns the host. `onExit` is called on that thread once the node
+    /// has stopped, with the error if it failed.
     package func start(
         makeHost: @escaping @Sendable (RaftNode) -> Host, ended: @escaping @Sendable (RaftNodeError?) -> Void
     ) throws(RaftNodeError) {
@@ -74,9 +76,11 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         } catch { throw .system(error) }
     }
 
-    /// Proposes a command at this node, whoever leads. The completion comes when it has been applied here. Whoever
-    /// has several may have them taken in one turn, which costs one message a peer and one sync for all: with
-    /// `isLast` false nothing is begun before `beginProposed`.
+    /// Proposes a command, forwarding it to the leader if necessary. The completion is called once the command has been
+    /// applied locally.
+    ///
+    /// To batch several proposals into one turn, which costs one message per peer and one sync, pass `isLast: false`.
+    /// The consensus thread is then not woken until `flushProposals`.
     package func propose(
         _ command: [UInt8], timeout: Nanoseconds, isLast: Bool = true, completion: @escaping ProposalCompletion
     ) {
@@ -86,16 +90,16 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         }
     }
 
-    /// Throws if `propose` would refuse the command because no node could read it from the log.
+    /// Throws if `propose` would reject the command because nodes could not decode it from the log.
     package func check(_ command: [UInt8]) throws(DecodingFault) {
         guard command.count <= limits.proposalBytes else { throw .commandTooLong(limit: limits.proposalBytes) }
         try Host.check(command)
     }
 
-    /// Begins what was proposed with `isLast` false.
+    /// Wakes the consensus thread to process the proposals that were made with `isLast: false`.
     package func beginProposed() { requests.wakeOwner() }
 
-    /// Completes when this node has applied all that was committed anywhere before this call: a read of the applied
+    /// Completes once this node has applied everything that was committed anywhere before the call. Reading the applied
     /// state in the completion is linearizable.
     package func readBarrier(timeout: Nanoseconds, completion: @escaping ReadCompletion) {
         if !post(.read(deadline: Instant.now() + timeout, completion)) {
@@ -103,63 +107,66 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         }
     }
 
-    /// Runs `body` on the consensus thread. False when too much waits, or the node has stopped: it then does not run.
+    /// Runs `body` on the consensus thread. Returns false, without running it, if the queue is full or the node has
+    /// stopped.
     @discardableResult
     package func perform(_ body: @escaping @Sendable (Host) -> Void) -> Bool { post(.perform(body)) }
 
-    /// Like `perform`, but `body` also gets the entries of the log that are not applied yet.
+    /// Runs `body` on the consensus thread like `perform`, and also passes it the status and the unapplied log entries.
     package func inspect(_ body: @escaping @Sendable (Host, Status, _ unapplied: [Entry]) -> Void) -> Bool {
         post(.inspect(body))
     }
 
-    /// Lets every peer have `info` (at most `FrameBody.infoLimit` bytes) soon; only the newest counts.
+    /// Sends `info`, at most `PeerFrameBody.maxInfoBytes` long, to every peer. A newer value replaces one that has not
+    /// been sent yet.
     package func publish(info: [UInt8]) { post(.publish(info)) }
 
-    /// Sends `note` (at most `FrameBody.noteLimit` bytes) to the host of one peer. Notes come in the order in which they
-    /// were sent, but one may get lost, and with it all that follow until both have connected anew.
+    /// Sends a message of at most `PeerFrameBody.maxPeerMessageBytes` to the host of one peer. Messages arrive in
+    /// order, but one may be lost along with all that follow it until the nodes reconnect.
     package func send(note: [UInt8], to peer: NodeID) { post(.note(note, peer)) }
 
-    /// Replaces the address book. A node of `removed` is told that it was removed when it comes back, and stops.
+    /// Replaces the list of peer addresses. A node in `removed` that reconnects is notified of its removal and stops.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {
         post(.connect(peers, removed: removed))
     }
 
-    /// The host has withdrawn what was tied to the lease of `term`.
+    /// Reports that the host has withdrawn everything tied to the lease of `term`.
     package func leaseWithdrawn(_ term: Term) { post(.leaseWithdrawn(term)) }
 
-    /// Another process of `node` tells that what was tied to its lease of `term` is withdrawn.
+    /// Reports that everything tied to the lease of `node` in `term` has been withdrawn, according to another process
+    /// on that node.
     package func leaderReleased(_ term: Term, by node: NodeID, processGone: Bool) {
         post(.leaderReleased(node, term, processGone: processGone))
     }
 
-    /// The process of `node` that began as `boot` is gone, and all that it had been lent is free.
+    /// Reports that the process of `node` that `boot` identifies is dead, which frees all resources lent to it.
     package func borrowerGone(_ node: NodeID, boot: UInt64) { post(.borrowerGone(node, boot: boot)) }
 
-    /// Gives up leadership, for instance because the network of this node is gone. No effect at a follower.
+    /// Steps down as leader, for example because this node has lost its network. Has no effect on a follower.
     package func stepDown() { post(.stepDown) }
 
-    /// Replaces the nodes that shall lead only when no other voter can.
+    /// Sets the nodes that should become leader only if no other voter can.
     package func spare(_ nodes: Set<NodeID>) { post(.spare(nodes)) }
 
-    /// Hands leadership to `target`, or to the voter that is closest behind. Begun when the completion has no refusal.
+    /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is nil. The completion receives
+    /// nil once the transfer has started.
     package func transferLeadership(
         to target: NodeID?, completion: @escaping @Sendable (TransferRefusal?) -> Void
     ) {
         if !post(.transfer(target, completion)) { completion(.notLeader(leader: nil)) }
     }
 
-    /// Begun when the completion has no refusal.
+    /// Requests a membership change. The completion receives nil once the change has started.
     package func changeMembership(
         _ change: MembershipChange, completion: @escaping @Sendable (MembershipRefusal?) -> Void
     ) {
         if !post(.change(change, completion)) { completion(.notLeader(leader: nil)) }
     }
 
-    /// As of the last turn of the loop, except that when peers were heard may be told a quarter of a second later; nil before
-    /// the first.
+    /// The status as of the last full turn, or nil before the first one. Peers' last contact times may lag by 250 ms.
     package var status: RaftStatus? { published.withLock { $0 } }
 
-    /// Stops and returns when the threads have ended. A graceful stop hands leadership over first. Not to be called
+    /// Stops the node and waits for its threads to exit. A graceful stop transfers leadership first. Do not call this
     /// on the consensus thread.
     package func stop(graceful: Bool) {
         post(.stop(graceful: graceful))
@@ -167,13 +174,15 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         launch.withLock { $0 = nil }
     }
 
-    /// Asks the others for the time in which another process takes the place of this one; `status.raft.pauseEnd` tells
-    /// when they have granted it. No effect at a follower.
+    /// Asks the voters for a long lease that covers the replacement of this process. `status.raft.longLeaseEnd` is set
+    /// once they have granted it. Has no effect on a follower.
     package func prepareToPause() { post(.prepareToPause) }
 
-    /// Stops without giving anything up, and returns when the data directory and the connections are free for another
-    /// process of this node: with what that goes on from, nil when it has to begin like any other. `isSuspended` is false
-    /// when the node had to stop instead, or had stopped.
+    /// Stops the node without giving up its lease or leadership, and waits until another process can take over the data
+    /// directory and the connections.
+    ///
+    /// - Returns: Whether the node was suspended, as opposed to having failed or stopped, and the state from which the
+    ///   next process resumes. If the state is nil, that process must start normally.
     package func suspend() -> (isSuspended: Bool, continuation: Continuation?) {
         post(.suspend)
         thread.withLock { $0.take() }?.join()
@@ -199,7 +208,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     @discardableResult
     private func post(_ request: Request, wakes: Bool = true) -> Bool {
         guard !hasStopped, wakes ? requests.post(request) : requests.postQuietly(request) else { return false }
-        // The loop may have ended in between; whoever drains first answers what is left.
+        // The loop may have exited in the meantime. The first thread to drain the mailbox fails the remaining requests.
         if hasStopped { refuseWaiting() }
         return true
     }

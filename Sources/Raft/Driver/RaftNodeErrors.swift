@@ -1,16 +1,16 @@
 import Posix
 import TLS
 
-/// Why a node did not start, or ended by itself.
+/// The reason why a Raft node failed to start or had to stop.
 package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible {
     case storage(StorageError)
     case system(SystemError)
     case timing(Timing.Fault)
     case restore(RestoreFailure)
-    /// A committed command that this program can not read.
+    /// The log has a committed command that this version cannot decode.
     case entry(LogIndex, UnreadableEntry)
     case certificate(TLSFailure)
-    /// The other members say that this node was removed from the cluster.
+    /// The other members report that this node was removed from the cluster.
     case removed
 
     package var description: String {
@@ -30,25 +30,24 @@ package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible 
     }
 }
 
-/// Why a proposal has no outcome.
 package enum ProposalError: Error, Equatable, Sendable {
-    /// No leader took it. It was not appended: retrying is safe.
+    /// No leader accepted the proposal. It was not appended, so retrying is safe.
     case noLeader
-    /// Too much waits already. It was not appended.
+    /// Too many proposals are pending. The proposal was not appended.
     case overloaded
-    /// The disk of this node, which leads, has no room for it. It was not appended.
+    /// This node is the leader and its disk is full. The proposal was not appended.
     case diskFull
-    /// It exceeds a limit of the log or of the host's decoder. It was not appended, and retrying does not help.
+    /// The command exceeds a limit of the log or of the host's decoder. It was not appended, and retrying will not
+    /// help.
     case beyondLimit(DecodingFault)
-    /// The time is up. It may still be committed.
+    /// The proposal timed out. It may still be committed.
     case timedOut
-    /// Another leader took over, or this node took the state from a snapshot. It may be committed.
+    /// Another leader took over, or this node installed a snapshot. The proposal may or may not be committed.
     case unknownOutcome
-    /// The node stops. It may be committed.
+    /// The node is stopping. The proposal may or may not be committed.
     case stopping
 }
 
-/// Why a linearizable read is not possible now.
 package enum ReadError: Error, Equatable, Sendable {
     case noLeader
     case overloaded

@@ -1,26 +1,26 @@
 import Posix
 import TLS
 
-/// What a node is told when it is made.
 package struct RaftNodeOptions: Sendable {
-    /// At most `Hello.clusterNameBytes` bytes; nodes of another cluster are refused by it.
+    /// The cluster's name, at most `HandshakeHello.maxClusterNameBytes` long. Nodes with a different cluster name are
+    /// refused.
     package var cluster: String
     package var id: NodeID
-    /// Where the peers reach this node; port 0 takes a free one.
+    /// The address on which to listen for peers. Port 0 selects a free port.
     package var listen: SocketAddress
-    /// Absolute. Made when it is not there.
+    /// The absolute path of the data directory, which is created if it does not exist.
     package var dataDirectory: String
-    /// The members at the founding of the cluster, the same at every founding node.
+    /// The members with which the cluster was founded. The value must be identical on all founding nodes.
     package var founding: Membership
     package var peers: [PeerAddress]
-    /// With it, nodes talk by TLS, and only to those that the same authority has certified.
+    /// The node's certificate files. If set, peer connections use TLS, and peers need a certificate from the same CA.
     package var certificate: NodeCertificateFiles?
-    /// Finds peers that are known by a name.
+    /// The function that resolves the host names of peers.
     package var lookUp = Resolver.system
     package var timing = Timing.lan
     package var limits = Limits()
     package var snapshot = SnapshotPolicy()
-    /// Of the process whose place this one takes; nil for any other start.
+    /// The state inherited from the process that this one replaces, or nil for a normal start.
     package var passed: PassedRaft?
 
     package init(
@@ -36,11 +36,11 @@ package struct RaftNodeOptions: Sendable {
     }
 }
 
-/// What one process of a node leaves to the next one. The descriptors are the taker's.
+/// The Raft resources that an old process passes to its replacement in an upgrade. The receiver owns the descriptors.
 package struct PassedRaft: Sendable {
-    /// Of the data directory's lock, held.
+    /// The descriptor that holds the lock on the data directory.
     package var lock: Int32
-    /// On which the peers connect.
+    /// The listening socket for peer connections.
     package var listener: Int32
     package var continuation: Continuation?
 
@@ -51,19 +51,19 @@ package struct PassedRaft: Sendable {
     }
 }
 
-/// When the applied state is saved so that the log before it can go.
+/// The thresholds at which a node takes a snapshot so that it can compact its log.
 package struct SnapshotPolicy: Sendable {
-    /// Entries applied since the last snapshot.
+    /// The number of applied entries that triggers a snapshot.
     package var entries: UInt64 = 10_000
-    /// Bytes of commands applied since the last snapshot.
+    /// The total size of applied commands that triggers a snapshot.
     package var commandBytes: UInt64 = 16 << 20
     package init() {}
 }
 
-/// Where another node is reached.
 package struct PeerAddress: Equatable, Sendable {
     package var id: NodeID
-    /// `IPv4:port`, `[IPv6]:port` or `name:port`. Names are resolved anew at each attempt to connect.
+    /// The address as `IPv4:port`, `[IPv6]:port` or `name:port`. A name is resolved again once all of its addresses
+    /// have failed.
     package var address: String
 
     package init(id: NodeID, address: String) {

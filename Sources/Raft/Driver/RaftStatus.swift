@@ -1,6 +1,6 @@
 import Posix
 
-/// A node's view of itself and its peers, as of the end of one turn of its loop.
+/// A node's view of itself and its peers at the end of one turn of the consensus loop.
 package struct RaftStatus: Sendable {
     package var at: Instant
     package var raft: Status
@@ -9,17 +9,17 @@ package struct RaftStatus: Sendable {
     package struct Peer: Sendable {
         package var id: NodeID
         package var address: String
-        /// Nil while its name is not resolved.
+        /// The peer's socket address, or nil while its host name is unresolved.
         package var resolved: SocketAddress?
-        /// A connection to it is open and greeted.
+        /// Whether a connection to the peer is open and has completed its handshake.
         package var isConnected: Bool
-        /// When this node last heard anything from it; nil for never.
+        /// The time at which this node last received anything from the peer, or nil if it never has.
         package var lastReceived: Instant?
-        /// Through here its log is known to match; only at the leader.
+        /// The peer's match index. It is nil unless this node is the leader.
         package var matched: LogIndex?
-        /// Frames not sent because the queue to it was full.
+        /// The number of frames that were dropped because the peer's lane was not open or its send queue was full.
         package var framesDropped: UInt64
-        /// Why one of the two does not let the other in; nil where both do.
+        /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
         package var refusal: String?
     }
 

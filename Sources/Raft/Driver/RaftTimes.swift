@@ -1,18 +1,18 @@
 import Posix
 import Synchronization
 
-/// How long disk and peers take, for whoever watches the cluster. Readable from any thread.
+/// Histograms of disk sync times and peer round-trip times, for monitoring. Any thread may read them.
 package final class RaftTimes: Sendable {
-    /// From the writing of a batch of the log until it is durable; written by the disk thread.
+    /// The time that each log batch takes to be written and synced. The disk thread records it.
     package let syncs = SharedHistogram()
     private let byPeer = Mutex<[NodeID: SharedHistogram]>([:])
 
     init() {}
 
-    /// From the sending of a round of heartbeats to each peer's answer, while this node led.
+    /// The heartbeat round-trip times to each peer, measured while this node was the leader.
     package var roundTrips: [NodeID: LatencyHistogram] { byPeer.withLock { $0.mapValues(\.snapshot) } }
 
-    /// For the consensus thread alone.
+    /// Records the round-trip time of one heartbeat. Only the consensus thread may call this.
     func note(_ stamp: HeartbeatStamp, answeredBy peer: NodeID, at now: Instant) {
         let histogram = byPeer.withLock { peers in
             if let known = peers[peer] { return known }

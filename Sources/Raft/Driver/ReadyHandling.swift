@@ -1,8 +1,9 @@
 import Posix
 
-/// Does what the core asks for, in the order that `Ready` prescribes.
+/// Performs the work that the core requests, in the order that `Ready` prescribes.
 extension ConsensusLoop {
-    /// Rounds of `ready()` in one turn; what is left comes in the next one, after the sockets.
+    /// The maximum number of `ready()` calls in one turn. Remaining work waits for the next turn, so that sockets are
+    /// polled in between.
     private static var roundLimit: Int { 16 }
 
     func carryOutAll() {
@@ -32,7 +33,8 @@ extension ConsensusLoop {
 
     private func send(_ envelope: Envelope) {
         if transport.send(envelope.message, to: envelope.to) { return }
-        // Raft repeats all but a forwarded proposal, which might be appended twice. This one was not sent even once.
+        // Raft resends everything except forwarded proposals, which could be appended twice. This one was never sent,
+        // so it is safe to retry.
         if case .proposal(let proposal) = envelope.message { refused(proposal.id, .notLeader(leader: envelope.to)) }
     }
 
@@ -41,7 +43,7 @@ extension ConsensusLoop {
             proposal, reason, again: now + options.timing.heartbeat, limit: options.limits.proposalBytes)
     }
 
-    /// Nothing follows on an entry that can not be read.
+    /// Applies committed entries, and stops permanently at the first one that cannot be decoded.
     private func apply(_ entries: [Entry]) {
         var last: LogIndex?
         for entry in entries where mayApply {
@@ -71,7 +73,8 @@ extension ConsensusLoop {
         }
     }
 
-    /// Nothing of the snapshot is stored before it was read, so that the state here stays when it can not be.
+    /// Installs a snapshot from the leader. It is decoded before it is stored, so the local state survives if it is
+    /// unreadable.
     private func restore(_ snapshot: Snapshot) {
         do throws(RestoreFailure) {
             guard complaints.hasRoom(for: snapshot) else { throw RestoreFailure("there is no room for it on the disk") }
@@ -91,14 +94,15 @@ extension ConsensusLoop {
         let (encode, limit) = (host.snapshotEncoder(), options.limits.snapshotBytes)
         let encodeWithinLimit: SnapshotEncoder = { () throws(DecodingFault) in
             let state = try encode()
-            // No follower would accept a larger one.
+            // No follower would accept a larger snapshot.
             guard state.count <= limit else { throw .tooLong(what: "state", limit: limit, offset: 0) }
             return state
         }
         submit(.snapshot(raft.snapshot(ofAppliedState: []), state: encodeWithinLimit))
     }
 
-    /// After a failure nothing goes to the disk any more, so nothing that waits for it is ever said.
+    /// Queues a job for the disk thread. After a failure nothing more is written, so replies that depend on a write are
+    /// never sent.
     func submit(_ job: DiskThread<FileSystem>.Job) {
         guard !hasFailed else { return }
         if !disk.submit(job) {

@@ -1,6 +1,5 @@
 import Posix
 
-/// Decides when the applied state is saved.
 struct SnapshotSchedule {
     private let policy: SnapshotPolicy
     private var entries: UInt64 = 0
@@ -17,7 +16,8 @@ struct SnapshotSchedule {
         bytes += UInt64(commandBytes)
     }
 
-    /// True once when a snapshot is due; the next one waits for `saved`.
+    /// Returns true if a snapshot is due and marks it as in progress. No further one starts until `saved` or
+    /// `postponed` is called.
     mutating func begin(at now: Instant) -> Bool {
         guard !isUnderWay, now >= notBefore, entries >= policy.entries || bytes >= policy.commandBytes else {
             return false
@@ -30,7 +30,7 @@ struct SnapshotSchedule {
 
     mutating func saved() { isUnderWay = false }
 
-    /// It could not be saved, and stays due.
+    /// Records that the snapshot could not be saved. It stays due and is retried after `retryDelay`.
     mutating func postponed(at now: Instant) {
         isUnderWay = false
         entries = max(entries, policy.entries)

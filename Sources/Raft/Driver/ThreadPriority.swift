@@ -1,7 +1,8 @@
 import CLinux
 import Posix
 
-/// How the consensus thread, and others that its lease depends on, are scheduled. A heartbeat late by more than the lease costs the leader its office.
+/// Raises the scheduling priority of the consensus thread and of other threads that the lease depends on. A leader
+/// loses its leadership if a heartbeat is late by more than the lease duration.
 package enum ThreadPriority {
     private static let fifoPriority: Int32 = 10
     private static let nice: Int32 = -20
@@ -10,14 +11,14 @@ package enum ThreadPriority {
         case realTime, nice, nothing
     }
 
-    /// Raises the calling thread, and those that it starts afterwards, as far as permitted.
+    /// Raises the priority of the calling thread as far as permitted. Threads that it starts afterwards inherit the
+    /// priority.
     @discardableResult
     package static func raise() -> Granted {
         if clinux_set_fifo(fifoPriority) == 0 { return .realTime }
         return clinux_set_thread_nice(nice) == 0 ? .nice : .nothing
     }
 
-    /// Raises the consensus thread and says what it got.
     static func raiseConsensus() {
         switch raise() {
         case .realTime: Log.info("raft: the consensus thread runs under SCHED_FIFO, priority \(fifoPriority)")

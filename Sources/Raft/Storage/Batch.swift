@@ -1,35 +1,37 @@
 import Glibc
 import Posix
 
-/// The frame of the write-ahead log: the records of one sync, written in one piece at an offset that is a multiple
-/// of 8.
+/// The on-disk unit of the write-ahead log: the records of one sync, written in a single write at an offset that is a
+/// multiple of 8. With sizes in bytes, a batch consists of:
 ///
-///     magic 4 · payload length 4 · sequence 8 · record count 4 · blank sectors 4 · header checksum 4
-///     each record: length 4 · checksum 4 · body
-///     zeros up to a multiple of 8 · trailer 4
+/// - A header: magic (4), payload length (4), sequence number (8), record count (4), blank sector count (4), header
+///   checksum (4).
+/// - The records, each with length (4), checksum (4) and body.
+/// - Zero padding to a multiple of 8, and a trailer (4).
 ///
-/// A batch is written only after the one before is durable, so that a crash can leave at most the last one torn. A torn
-/// write leaves whole sectors of zeros; the header says how many of those the batch has by itself.
-/// The checksums begin from a number private to the data directory: no command can carry bytes that pass for a batch.
+/// A batch is written only after the previous one is durable, so a crash can tear at most the last one. A torn write
+/// leaves whole sectors of zeros, so the header records how many such sectors the intact batch has. Checksums are
+/// seeded with a secret of the data directory, so a command cannot contain bytes that pass for a batch.
 enum Batch {
     static let alignment = 8
     static let headerSize = 28
     static let recordOverhead = 8
-    /// Of one batch; more records are written as several batches, each with its own sync.
+    /// The maximum payload of one batch. More records are split into several batches, each with its own sync.
     static let payloadLimit = 16 << 20
     private static let trailerSize = 4
-    private static let magic: UInt32 = 0x4854_4221  // "!BTH" in the file
-    /// Every byte has several bits set: a torn write leaves zeros in its place, one flipped bit does not.
+    private static let magic: UInt32 = 0x4854_4221  // Stored as "!BTH".
+    /// The end marker of a batch. Every byte has several bits set, so a torn write, which leaves zeros, can be
+    /// distinguished from a flipped bit.
     private static let trailer: UInt32 = 0x5A3C_A5C3
-    /// The unit that a disk writes whole or not at all.
+    /// The unit that a disk writes atomically.
     private static let sectorSize = 512
 
-    /// The private number that the checksums of a data directory's batches begin from.
+    /// Derives the secret checksum seed of a data directory's batches from its incarnation.
     static func key(of incarnation: UInt64) -> UInt32 {
         UInt32(truncatingIfNeeded: incarnation ^ incarnation >> 32)
     }
 
-    /// The bytes to be written at `offset` of a segment.
+    /// Encodes `records` as a batch that will be written at `offset` in a segment.
     static func encode(
         _ records: ArraySlice<LogRecord>, sequence: UInt64, key: UInt32, at offset: Int
     ) -> [UInt8] {
@@ -61,14 +63,14 @@ enum Batch {
 
     enum Reading {
         case batch([LogRecord], end: Int)
-        /// Nothing was ever written here.
+        /// Nothing has been written at or after this offset.
         case blank
-        /// What a write leaves when the machine stops before its end: zeros in the place of some of its bytes.
+        /// A crash interrupted the write of this batch, so some of its bytes are still zero.
         case torn
         case damaged(DecodingFault)
     }
 
-    /// Reads the batch at `start` of a segment's bytes; `sequence` is the number it has to have.
+    /// Reads the batch at offset `start` of a segment. `sequence` is its expected sequence number.
     static func read(_ bytes: [UInt8], at start: Int, sequence: UInt64, key: UInt32) -> Reading {
         let header: Header
         do throws(DecodingFault) {
@@ -152,7 +154,7 @@ enum Batch {
         return records
     }
 
-    /// The offset of the last byte that is not zero, nil when there is none from `start` on.
+    /// Returns the offset of the last nonzero byte at or after `start`, or nil if there is none.
     private static func lastWritten(_ bytes: [UInt8], from start: Int) -> Int? {
         var end = bytes.count
         while end > start {
@@ -166,19 +168,19 @@ enum Batch {
     private static func isBlank(_ bytes: [UInt8], in range: Range<Int>) -> Bool {
         bytes.withUnsafeBytes { buffer in
             let part = buffer.baseAddress! + range.lowerBound
-            // All bytes equal the one before them, and the first is zero.
+            // The range is all zeros if its first byte is zero and every byte equals its predecessor.
             return buffer[range.lowerBound] == 0 && memcmp(part, part + 1, range.count - 1) == 0
         }
     }
 
-    /// A header of which only a first part was written, or of which one of its two sectors was not.
+    /// Returns whether only a prefix of the header was written, or one of the two sectors that it spans is missing.
     private static func isUnfinishedHeader(_ bytes: [UInt8], at start: Int, lastWritten: Int) -> Bool {
         let end = min(start + headerSize, bytes.count)
         return lastWritten < end || blankSectors(bytes, in: start..<end) > 0
     }
 
-    /// How many of the sectors that `range` touches are all zeros within it; sectors are counted from `offset` bytes
-    /// before the first of `bytes`.
+    /// Counts the sectors whose overlap with `range` is all zeros. `offset` is the file position of the first element
+    /// of `bytes`.
     private static func blankSectors(_ bytes: [UInt8], in range: Range<Int>, movedBy offset: Int = 0) -> Int {
         var count = 0
         var start = range.lowerBound
@@ -190,7 +192,8 @@ enum Batch {
         return count
     }
 
-    /// Whether a later batch was written: then the one before was durable, and what is wrong with it is damage.
+    /// Returns whether a batch with a higher sequence number follows. If so, batch `sequence` was durable, and any
+    /// defect in it is corruption rather than a torn write.
     private static func holdsBatch(_ bytes: [UInt8], from start: Int, after sequence: UInt64, key: UInt32) -> Bool {
         var offset = start
         while let next = nextMagic(bytes, from: offset) {
@@ -200,7 +203,7 @@ enum Batch {
         return false
     }
 
-    /// The next place at or after `start` where a batch may begin.
+    /// Returns the next aligned offset at or after `start` that holds a batch's magic number.
     private static func nextMagic(_ bytes: [UInt8], from start: Int) -> Int? {
         bytes.withUnsafeBytes { buffer in
             var offset = start

@@ -1,8 +1,8 @@
-/// Which life of a cluster it is, when it is not the one it was founded with: a restore from a snapshot and a cluster
-/// forced anew from one node begin another. Nodes of two of them never talk Raft to each other, so that whoever comes
-/// back with the data of an earlier one can neither join nor outvote.
+/// Identifies a lifetime of a cluster after the original one. Restoring from a snapshot, or forcing a new cluster from
+/// one node, starts a new incarnation. Nodes of different incarnations never exchange Raft messages, so a node that
+/// returns with old data can neither join nor outvote the others.
 package struct ClusterIncarnation: Equatable, Sendable, CustomStringConvertible {
-    /// Not 0.
+    /// The incarnation's ID, which is never 0.
     package let number: UInt64
 
     package init(number: UInt64) { self.number = max(number, 1) }
@@ -11,15 +11,14 @@ package struct ClusterIncarnation: Equatable, Sendable, CustomStringConvertible 
         ClusterIncarnation(number: .random(in: 1...UInt64.max))
     }
 
-    /// The same for all nodes that are restored alike, and for no others: with the same token, from the same state, as
-    /// the same members.
+    /// Derives an incarnation that nodes share only if they were restored with the same token, state and members.
     package init(token: String, stateChecksum: UInt32, members: [NodeID]) {
         let text = "\(token)\n\(stateChecksum)\n\(members.sorted())"
-        // FNV-1a.
+        // Hash the text with FNV-1a.
         self.init(number: text.utf8.reduce(0xcbf2_9ce4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01b3 })
     }
 
-    /// Reads what `description` writes.
+    /// Parses the hexadecimal form that `description` produces.
     package init?(_ text: some StringProtocol) {
         guard let number = UInt64(text, radix: 16), number > 0, String(number, radix: 16) == text else { return nil }
         self.number = number

@@ -1,9 +1,11 @@
 import Posix
 
-/// The commit index beside the log: a version, a log position and a checksum, overwritten in place.
+/// The file next to the log that stores the commit index. It holds a version, a log position and a checksum, and is
+/// overwritten in place.
 ///
-/// A torn or damaged record counts as no record, which is safe (see `Raft.isCommitUnknown`). A record that is whole but
-/// outdated would not be. Releases before 0.2.0 do not update it, so its name is one that they delete when they start.
+/// A torn or corrupt record counts as missing, which is safe (see `Raft.isCommitUnknown`). An intact but outdated
+/// record would not be safe. Releases before 0.2.0 do not update the file, so it has a name that they delete at
+/// startup.
 struct CommitFile<D: Disk>: Sendable {
     static var name: String { "commit\(temporarySuffix)" }
     private static var version: UInt8 { 1 }
@@ -12,7 +14,7 @@ struct CommitFile<D: Disk>: Sendable {
     private let disk: D
     private let file: D.File
 
-    /// Opens or creates the file. The record that it returns is durable.
+    /// Opens or creates the file, and returns it with the stored commit position, which is guaranteed to be durable.
     static func open(in directory: String, _ disk: D) throws(StorageError) -> (CommitFile, LogPosition?) {
         let path = "\(directory)/\(name)"
         let opened: CommitFile
@@ -26,7 +28,7 @@ struct CommitFile<D: Disk>: Sendable {
             position = decode(try disk.contents(of: path))
             opened = CommitFile(disk: disk, file: try disk.open(path))
         } catch { throw .system(error) }
-        // The previous process may have ended between its write and its sync.
+        // The previous process may have exited between writing the record and syncing it.
         if let position { try opened.save(position) }
         return (opened, position)
     }

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// Holds a data directory for one process. The kernel gives it up when the process ends, however it ends.
+/// An exclusive lock on a data directory. The kernel releases it when the process exits for any reason.
 package struct DirectoryLock: ~Copyable, Sendable {
     static let fileName = "lock"
     private static let patience = Nanoseconds.seconds(10)
@@ -13,7 +13,8 @@ package struct DirectoryLock: ~Copyable, Sendable {
         descriptor = try Self.lock("\(directory)/\(Self.fileName)", of: directory)
     }
 
-    /// The lock that another process has taken, and holds no more once it has closed its own descriptors.
+    /// Adopts a lock that another process acquired and passed on. That process stops holding it once it closes its own
+    /// descriptors.
     package init(inheriting raw: Int32, directory: String) throws(StorageError) {
         descriptor = FileDescriptor(owning: raw)
         try Self.sign(raw, "\(directory)/\(Self.fileName)")
@@ -25,7 +26,7 @@ package struct DirectoryLock: ~Copyable, Sendable {
         let raw = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard raw >= 0 else { throw .system(SystemError("open", path)) }
         let descriptor = FileDescriptor(owning: raw)
-        // A killed process keeps the lock and its ports until the kernel has ended its last thread.
+        // A killed process keeps the lock and its ports until its last thread has exited, so wait for that.
         if let pid = holder(raw), let process = ProcessHandle(pid: pid), ProcessHandle.isEnding(pid) {
             _ = process.hasEnded(by: .now() + patience)
         }
@@ -37,7 +38,6 @@ package struct DirectoryLock: ~Copyable, Sendable {
         return descriptor
     }
 
-    /// Writes down who holds it.
     private static func sign(_ raw: Int32, _ path: String) throws(StorageError) {
         let text = Array("\(getpid())\n".utf8)
         guard ftruncate(raw, 0) == 0, pwrite(raw, text, text.count, 0) == text.count else {

@@ -1,37 +1,36 @@
 import Posix
 
-/// The file operations that storage needs. Production uses `FileSystem`; tests put a disk in its place that
-/// crashes, tears writes and fails syncs. Paths are absolute.
+/// The file operations that Raft storage needs. Production code uses `FileSystem`. Tests substitute a disk that
+/// crashes, tears writes and fails syncs. All paths are absolute.
 package protocol Disk: Sendable {
     associatedtype File: Sendable
 
-    /// Does nothing when the directory is there already.
+    /// Creates a directory unless it already exists.
     func createDirectory(_ path: String) throws(SystemError)
-    /// The names of the entries of a directory, without an order.
+    /// Returns the names of a directory's entries in no particular order.
     func names(in directory: String) throws(SystemError) -> [String]
     func contents(of path: String) throws(SystemError) -> [UInt8]
-    /// A file open for writing that is empty or `bytes` zeros long, with that much room set aside; an older one of that
-    /// name is replaced.
+    /// Creates a file that is preallocated with `bytes` zeros and opens it for writing. An existing file is replaced.
     func create(_ path: String, reserving bytes: Int) throws(SystemError) -> File
-    /// A `create` with the same arguments comes later, and may take less time if it is begun now.
+    /// Hints that `create` will be called with the same arguments, so that the file can be prepared in the background.
     func prepare(_ path: String, reserving bytes: Int)
-    /// An existing file, open for writing.
+    /// Opens an existing file for writing.
     func open(_ path: String) throws(SystemError) -> File
-    /// Writes all of `bytes` at `offset`; not durable before `sync`.
+    /// Writes all of `bytes` at `offset`. The data is not durable until `sync` returns.
     func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError)
-    /// Makes what was written to the file durable (fdatasync).
+    /// Makes all writes to the file durable (fdatasync).
     func sync(_ file: File) throws(SystemError)
-    /// Replaces what `new` names, atomically; durable after `syncDirectory`.
+    /// Renames a file, atomically replacing `new`. The change is not durable until `syncDirectory` returns.
     func rename(_ old: String, to new: String) throws(SystemError)
     func remove(_ path: String) throws(SystemError)
-    /// Makes creations, renames and removals in a directory durable.
+    /// Makes all creations, renames and removals in a directory durable.
     func syncDirectory(_ path: String) throws(SystemError)
-    /// What new files may take together; nil where nothing limits it, or nobody knows.
+    /// Returns the space that is available for new files, or nil if it is unlimited or unknown.
     func freeBytes(in directory: String) -> Int?
-    /// Whether the file that `prepare` began is there.
+    /// Returns whether the file that `prepare` started is ready.
     func isPrepared(_ path: String) -> Bool
-    /// Sets some room aside where there is enough, for small files that have to be written on a full disk; or only finds
-    /// what an earlier process has set aside.
+    /// Reserves space in a spare file, so that small files can still be written once the disk is full. If `mayCreate`
+    /// is false or space is short, it only adopts an existing spare file.
     func keepSpare(in directory: String, makes: Bool)
 }
 
@@ -41,12 +40,12 @@ extension Disk {
     package func isPrepared(_ path: String) -> Bool { false }
     package func keepSpare(in directory: String, makes: Bool) {}
 
-    /// Puts a whole file in place so that after a crash either all of it is there or nothing: temporary file, sync,
-    /// rename, sync of the directory.
+    /// Replaces a file atomically, so that a crash never leaves it partly written. It writes and syncs a temporary
+    /// file, renames it and syncs the directory.
     package func replace(_ name: String, in directory: String, with bytes: [UInt8]) throws(SystemError) {
         let temporary = "\(directory)/\(name)\(temporarySuffix)"
         let file = try create(temporary, reserving: 0)
-        // Piece by piece, so that a sync of another file never waits for all of a big one.
+        // Write and sync in chunks, so that the sync of another file never waits for the whole of a large one.
         for start in stride(from: 0, to: bytes.count, by: replacementPiece) {
             let piece = bytes[start..<min(start + replacementPiece, bytes.count)]
             try write(Array(piece), to: file, at: start)
@@ -56,14 +55,14 @@ extension Disk {
         try syncDirectory(directory)
     }
 
-    /// Removes what a crash left half written.
+    /// Removes the temporary files that a crash left behind.
     package func removeTemporaries(in directory: String, names: [String]) throws(SystemError) {
         for name in names where name.hasSuffix(temporarySuffix) { try remove("\(directory)/\(name)") }
     }
 }
 
-/// Written between two syncs of a file that replaces another.
+/// The number of bytes that `replace` writes between two syncs.
 private let replacementPiece = 1 << 20
 
-/// Files with this suffix are deleted at the next start, except for `CommitFile`.
+/// Files with this suffix are deleted at the next start, except for `CommitIndexFile`.
 package let temporarySuffix = ".tmp"

@@ -1,8 +1,8 @@
-/// What a disk can still take, in bytes.
+/// The disk space that remains available to a node, in bytes.
 package struct DiskRoom: Sendable {
-    /// Batches of the log; `max` while nobody needs to count.
+    /// The space available for log batches, or `Int.max` while space is plentiful.
     package var log: Int
-    /// New files.
+    /// The space available for new files.
     package var files: Int
 
     package init(log: Int = .max, files: Int = .max) {

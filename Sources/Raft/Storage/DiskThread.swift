@@ -2,22 +2,23 @@ import CLinux
 import Posix
 import Synchronization
 
-/// Encodes an applied state, or throws if the result could not be read again.
+/// Encodes an applied state, and throws if the result could not be decoded again.
 package typealias SnapshotEncoder = @Sendable () throws(DecodingFault) -> [UInt8]
 
-/// The threads that write. One makes all tickets that wait durable with one sync, and says so. The other saves
-/// snapshots of the node's own state, which may be big, so that no vote or entry waits behind one.
+/// Runs the two threads that write to disk. The first makes all waiting tickets durable with a single sync and reports
+/// their completion. The second saves the node's own snapshots, which can be large, so that votes and entries never
+/// wait for one.
 package final class DiskThread<D: Disk>: Sendable {
     package enum Job: Sendable {
         case write(WriteTicket)
-        /// Encodes and saves the applied state; the snapshot comes without it. Begins when all that was submitted
-        /// before is durable: on no disk a snapshot is ahead of the log, and of the term, that led to it.
+        /// Encodes the applied state and saves it in the given snapshot, whose `state` is still empty. The job starts
+        /// once all earlier writes are durable, so a snapshot on disk is never ahead of the log or the term.
         case snapshot(Snapshot, state: SnapshotEncoder)
-        /// A snapshot through this index is durable: what it covers may go.
+        /// Deletes the log segments and older snapshots that a durable snapshot at this index covers.
         case forget(before: LogIndex)
         case peers(PeerRegistry)
         case memory(PeerMemory)
-        /// Looks how much room there is, and says so.
+        /// Measures the free disk space and reports it with `Completion.diskSpace`.
         case measure
         case stop
     }
@@ -28,21 +29,22 @@ package final class DiskThread<D: Disk>: Sendable {
     }
 
     package enum Completion: Sendable {
-        /// This ticket and all before it are durable.
+        /// This ticket and all earlier ones are durable.
         case written(through: WriteTicket.ID)
-        /// The snapshot is durable: now the log before it may go, by the job `forget`.
+        /// The snapshot is durable, so the log that it covers may be removed with `Job.compact`.
         case snapshotSaved(Snapshot)
-        /// There is no room for it now. All that it covers is still in the log.
+        /// The snapshot was not saved for lack of disk space. The log still has all entries that it covers.
         case snapshotPostponed
-        /// It was not saved, because it could not be read again. All that it covers is still in the log.
+        /// The snapshot was not saved because it could not be decoded again. The log still has all entries that it
+        /// covers.
         case snapshotUnreadable(DecodingFault)
-        /// Also comes after each write while the disk is nearly full.
+        /// Reports the free disk space, on request and after every write while the disk is nearly full.
         case room(DiskRoom)
-        /// Nothing is written any more.
+        /// A job failed, and nothing more will be written.
         case failed(StorageError)
     }
 
-    /// Tickets that may wait. A disk that is this far behind has failed in all but name.
+    /// The maximum number of queued jobs. A disk that falls this far behind is treated as failed.
     private static var capacity: Int { 1 << 16 }
 
     private let storage: Mutex<NodeStorage<D>>
@@ -51,11 +53,12 @@ package final class DiskThread<D: Disk>: Sendable {
     private let snapshotJobs: Mailbox<SnapshotJob>
     private let deliver: @Sendable (Completion) -> Void
     private let syncTimes: SharedHistogram
-    /// A job of either thread failed: neither writes any more.
+    /// Whether a job has failed on either thread, which stops both from writing.
     private let hasFailed = Atomic(false)
     private let threads: Mutex<(writer: Thread?, saver: Thread?)>
 
-    /// `deliver` is called on the disk threads. `syncTimes` gets how long each batch took until it was durable.
+    /// - Parameter syncTimes: Records how long each batch takes to become durable.
+    /// - Parameter deliver: Receives the completions. It is called on the disk threads.
     package init(
         _ storage: consuming sending NodeStorage<D>, syncTimes: SharedHistogram = SharedHistogram(),
         deliver: @escaping @Sendable (Completion) -> Void
@@ -80,10 +83,10 @@ package final class DiskThread<D: Disk>: Sendable {
         threads.withLock { $0.saver = saver }
     }
 
-    /// False when too many jobs wait: the disk has to be given up.
+    /// Queues a job. Returns false if the queue is full, in which case the disk must be treated as failed.
     package func submit(_ job: Job) -> Bool { jobs.post(job) }
 
-    /// Finishes what was submitted before and returns when the threads have ended.
+    /// Finishes all submitted jobs and waits for both threads to exit.
     package func stop() {
         let ending = threads.withLock { threads in
             defer { threads = (nil, nil) }
@@ -95,7 +98,7 @@ package final class DiskThread<D: Disk>: Sendable {
         ending.saver?.join()
     }
 
-    /// Performs jobs until told that the last one was among them, or until one fails.
+    /// Processes batches of jobs from `mailbox` until `perform` returns false or throws.
     private func run<Item: Sendable>(
         _ mailbox: Mailbox<Item>, _ perform: ([Item]) throws(StorageError) -> Bool
     ) {
@@ -114,7 +117,7 @@ package final class DiskThread<D: Disk>: Sendable {
         }
     }
 
-    /// Does the jobs in their order, neighbouring writes as one. False after the last job ever.
+    /// Runs the jobs in order, merging consecutive writes into one sync. Returns false at a `stop` job.
     private func perform(_ jobs: [Job]) throws(StorageError) -> Bool {
         var tickets: [WriteTicket] = []
         for job in jobs {

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Synchronization
 
-/// The kernel's file system.
+/// The `Disk` implementation that uses the real file system.
 package final class FileSystem: Disk {
     package final class File: Sendable {
         fileprivate let descriptor: FileDescriptor
@@ -17,12 +17,12 @@ package final class FileSystem: Disk {
 
     private static let fileMode: mode_t = 0o600
     private static let directoryMode: mode_t = 0o700
-    /// Zeros written at a time.
+    /// The size of each write when a file is filled with zeros.
     private static let fillBytes = 256 << 10
 
-    /// At most one: what `prepare` began last.
+    /// The file that `prepare` started most recently. At most one is prepared at a time.
     private let prepared = Mutex<PreparedFile?>(nil)
-    /// Where `keepSpare` has set room aside; nil before it did, and once that is used up.
+    /// The path of the spare file, or nil if it has not been set up or has been used.
     private let spare = Mutex<String?>(nil)
 
     package init() {}
@@ -69,7 +69,8 @@ package final class FileSystem: Disk {
     }
 
     package func create(_ path: String, reserving bytes: Int) throws(SystemError) -> File {
-        // Other files are made meanwhile, from other threads too.
+        // Only take the prepared file if the path matches. Other files are created in the meantime, also by other
+        // threads.
         let ready = prepared.withLock { $0?.path == path ? $0.take() : nil }
         if let ready, let file = ready.take(), ready.bytes == bytes { return file }
         return try usingSpare(for: bytes) { () throws(SystemError) in try Self.make(path, filledTo: bytes) }
@@ -92,14 +93,14 @@ package final class FileSystem: Disk {
             clamping: UInt64(status.f_bavail).multipliedReportingOverflow(by: UInt64(status.f_frsize)).partialValue)
     }
 
-    /// A new file of `bytes` zeros. They are written out: blocks that are only set aside cost each first sync of them
-    /// a change of the file's metadata, and with it a commit of the file system's journal.
+    /// Creates a file of `bytes` zeros. The zeros are really written, because the first sync of a merely allocated
+    /// block changes the file's metadata and so forces a commit of the file system journal.
     static func make(_ path: String, filledTo bytes: Int) throws(SystemError) -> File {
-        // Whatever lies there, a link too, is somebody else's.
+        // Never reuse an existing file or symbolic link at this path, because it may belong to another user.
         guard unlink(path) == 0 || errno == ENOENT else { throw SystemError("remove", path) }
         let file = try openFile(path, O_RDWR | O_CREAT | O_EXCL)
         do throws(SystemError) { try fill(file, with: bytes) } catch {
-            // What there is of it would take room that somebody needs.
+            // Remove the partial file, which would waste scarce disk space.
             unlink(path)
             throw error
         }
@@ -118,14 +119,14 @@ package final class FileSystem: Disk {
 
     private static func setAside(_ bytes: Int, for file: File) throws(SystemError) {
         let isReserved = retryingOnInterrupt { clinux_fallocate(file.descriptor.raw, 0, off_t(bytes)) } == 0
-        // Some file systems (NFS before 4.2, some FUSE) can not reserve in one piece.
+        // Some file systems, such as NFS before 4.2 and some FUSE implementations, do not support fallocate.
         guard isReserved || errno == EOPNOTSUPP else { throw SystemError("reserve \(bytes) bytes for", file.path) }
     }
 
     package func open(_ path: String) throws(SystemError) -> File { try Self.openFile(path, O_RDWR) }
 
     package func write(_ bytes: [UInt8], to file: File, at offset: Int) throws(SystemError) {
-        // What the kernel refuses for want of room it has not taken, so it may be written again.
+        // A write that the kernel rejects for lack of space was not accepted, so it is safe to retry.
         try usingSpare(for: offset + bytes.count) { () throws(SystemError) in
             try Self.write(bytes[...], to: file, at: offset)
         }
@@ -149,7 +150,7 @@ package final class FileSystem: Disk {
     }
 
     private static func sync(_ file: File) throws(SystemError) {
-        // Not retried, not even on EINTR: after a failed sync the kernel may have dropped the dirty pages.
+        // Never retry, not even on EINTR. After a failed sync the kernel may have dropped the dirty pages.
         guard fdatasync(file.descriptor.raw) == 0 else { throw SystemError("fdatasync", file.path) }
     }
 
@@ -173,7 +174,8 @@ package final class FileSystem: Disk {
     }
 }
 
-/// Some room that is set aside for the time when the disk is full: for small files, without which a vote can not be kept.
+/// The spare file, which reserves space so that the small files needed to persist a vote can still be written on a full
+/// disk.
 extension FileSystem {
     private static let spareName = "spare"
     private static let spareBytes = 1 << 20
@@ -196,7 +198,8 @@ extension FileSystem {
         }
     }
 
-    /// Runs `body` again when it failed for want of room, its file is small, and some room was set aside.
+    /// Runs `body`. If it fails for lack of space and the file is small, deletes the spare file and runs `body` once
+    /// more.
     private func usingSpare<Value>(
         for bytes: Int, _ body: () throws(SystemError) -> Value
     ) throws(SystemError) -> Value {
@@ -210,6 +213,6 @@ extension FileSystem {
 }
 
 extension SystemError {
-    /// The disk is full, or what this user may have of it.
+    /// Whether the disk is full or the user's quota is exhausted.
     var isWantOfRoom: Bool { code == ENOSPC || code == EDQUOT }
 }

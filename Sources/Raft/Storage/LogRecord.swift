@@ -1,14 +1,13 @@
 import Posix
 
-/// What the write-ahead log holds, in the order in which it was written.
+/// One record of the write-ahead log. Records are replayed in the order in which they were written.
 package enum LogRecord: Sendable {
     case hardState(HardState)
-    /// Takes the place of whatever the log held from this entry's index on.
+    /// A Raft log entry, which replaces any existing entries from its index onward.
     case entry(Entry)
-    /// A snapshot through this position took the place of the whole log.
+    /// Marks that a snapshot at this position has replaced the whole log.
     case reset(LogPosition)
 
-    /// The highest log position this record speaks of.
     var reach: LogIndex {
         switch self {
         case .hardState: .zero
@@ -19,7 +18,6 @@ package enum LogRecord: Sendable {
 }
 
 extension LogRecord {
-    /// At least as many bytes as the record takes in a batch.
     var sizeBound: Int {
         guard case .entry(let entry) = self, case .command(_, let bytes) = entry.payload else { return 2 << 10 }
         return bytes.count + 128

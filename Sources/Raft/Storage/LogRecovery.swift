@@ -1,10 +1,9 @@
 import Posix
 
-/// Reads what the segments of a write-ahead log say, and where writing goes on.
+/// Reads and validates the segments of a write-ahead log at startup, and finds the position at which writing resumes.
 struct LogRecovery {
     struct Segment: Sendable {
         var number: UInt64
-        /// The highest log position its records speak of.
         var reach: LogIndex
     }
 
@@ -12,14 +11,14 @@ struct LogRecovery {
     private let incarnation: UInt64
     private(set) var replay = LogReplay()
     private(set) var segments: [Segment] = []
-    /// Where the next batch would go in the last segment.
+    /// The offset in the last segment at which the next batch would be written.
     private(set) var end = 0
-    /// Of the last segment's file.
+    /// The file size of the last segment.
     private(set) var capacity = 0
     private(set) var nextSequence: UInt64 = 0
-    /// The newest batch: all before it was durable when it was written.
+    /// The offset and bytes of the newest batch. All earlier batches were durable by the time it was written.
     private(set) var lastBatch: (start: Int, bytes: ArraySlice<UInt8>) = (0, [])
-    /// Bytes of an unfinished write follow `end`, so writing goes on in a new segment.
+    /// Whether a torn write follows `end`, in which case writing must resume in a new segment.
     private(set) var isTorn = false
 
     init(directory: String, incarnation: UInt64) {
@@ -27,7 +26,7 @@ struct LogRecovery {
         self.incarnation = incarnation
     }
 
-    /// Reads the next segment; they come in ascending order.
+    /// Reads one segment. Segments must be read in ascending order.
     mutating func read<D: Disk>(segment number: UInt64, from disk: D) throws(StorageError) {
         let file = path(number)
         let bytes: [UInt8]
@@ -40,7 +39,7 @@ struct LogRecovery {
         }
     }
 
-    /// Checks that a segment follows on the one before, and that nothing is missing at the end of that one.
+    /// Adds a segment after checking that it directly follows the previous one, and that the previous one is complete.
     private mutating func join(_ header: SegmentHeader, number: UInt64) throws(DecodingFault) {
         guard header.incarnation == incarnation, header.number == number else {
             throw .unexpected(at: 12, expected: "segment \(number) of this data directory")

@@ -1,12 +1,13 @@
-/// A record that can not follow on those before it.
+/// Indicates a write-ahead log record that is inconsistent with the records before it.
 package struct ReplayError: Error {
     package let expected: String
 }
 
-/// The log as its records tell it, read from the first one kept.
+/// Reconstructs the hard state and the Raft log by replaying write-ahead log records, starting with the oldest retained
+/// one.
 package struct LogReplay {
     package private(set) var hardState = HardState()
-    /// What the entries follow on, when the log was reset; `zero` before the first entry ever.
+    /// The position that `entries` follow after a reset record, or `zero` if there has been no reset.
     package private(set) var base = LogPosition.zero
     package private(set) var entries: [Entry] = []
 
@@ -40,12 +41,12 @@ package struct LogReplay {
         entries.append(entry)
     }
 
-    /// How the log goes on after the snapshot that was found with it.
+    /// The result of matching the replayed log against the snapshot on disk.
     package enum Continuation: Sendable {
         case entries([Entry])
-        /// The log is from before the snapshot was installed: none of it counts, and it has to be reset.
+        /// The log predates the installed snapshot. None of its entries are valid, and it must be reset.
         case reset
-        /// What was between the snapshot (or the beginning) and this index is missing.
+        /// The entries between the snapshot, or the start of the log, and this index are missing.
         case missing(before: LogIndex)
     }
 

@@ -1,7 +1,7 @@
 import Posix
 
-/// The file `newest` beside the segments: the number of a segment that has to be there. Without it a log whose last
-/// segment was lost would pass for a whole one that ends earlier.
+/// The file `newest` in the log directory, which names a segment that must exist. Without it, a log that lost its last
+/// segment would look like a complete, shorter log.
 struct NewestSegment {
     private static let fileName = "newest"
     private static let title = "gwnode log 1"
@@ -28,7 +28,7 @@ struct NewestSegment {
         }
     }
 
-    /// Nothing where the file is missing, which is no valid text.
+    /// Reads the marker file, and reports a missing or unreadable file as a decoding error.
     private static func contents<D: Disk>(of path: String, _ disk: D) throws(DecodingFault) -> [UInt8] {
         do throws(SystemError) { return try disk.contents(of: path) } catch {
             throw .unexpected(at: 0, expected: "a file that can be read, not: \(error)")

@@ -1,14 +1,14 @@
 import Posix
 
-/// Whose data a data directory holds; the file `identity` in it.
+/// The file `identity` in a data directory, which records the cluster and node that the data belongs to.
 package struct NodeIdentity: Sendable {
     package var cluster: String
     package var node: NodeID
-    /// Drawn when the directory was made. The peers remember it, so that a node which lost its disk, and with it
-    /// its votes and its log, is not taken for the one it was.
+    /// A random ID that is chosen when the directory is created. Peers remember it, so that a node that has lost its
+    /// disk, including its votes and log, is not mistaken for its former self.
     package var incarnation: UInt64
     package var created: String
-    /// False from the making of the directory until its log is there.
+    /// False from the creation of the directory until its log has been created.
     var isComplete: Bool
 
     static let fileName = "identity"

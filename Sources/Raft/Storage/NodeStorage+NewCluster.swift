@@ -1,13 +1,13 @@
 import Posix
 
-/// What an operator does to the data of a node that is stopped, to begin another incarnation of its cluster. The caller
-/// holds the directory's lock.
+/// Offline operations on the data of a stopped node that start a new incarnation of its cluster. The caller must hold
+/// the directory's lock.
 extension NodeStorage {
-    /// Makes the content of an empty directory: a member of a cluster that goes on from `snapshot`. All its members are
-    /// to be made from the same snapshot, with the same incarnation.
+    /// Initializes an empty directory as a member of a cluster that starts from `snapshot`. All members must be
+    /// restored from the same snapshot with the same incarnation.
     ///
-    /// The identity is written last. Without it the directory is refused, so a crash in between leaves none that a node
-    /// would run on.
+    /// The identity file is written last. A directory without it is rejected, so no node can run on the result of an
+    /// interrupted restore.
     package static func restore(
         _ snapshot: Snapshot, in directory: String, disk: D, owner: Owner, cluster: ClusterIncarnation
     ) throws(StorageError) {
@@ -29,7 +29,7 @@ extension NodeStorage {
         try save(identity, directory, disk)
     }
 
-    /// Only the lock may be there.
+    /// Throws if the directory contains anything but the lock file.
     package static func expectEmpty(_ directory: String, _ disk: D) throws(StorageError) {
         let names: [String]
         do throws(SystemError) { names = try disk.names(in: directory) } catch { throw .system(error) }
@@ -40,9 +40,11 @@ extension NodeStorage {
         }
     }
 
-    /// Makes this node the only member: everything in its log counts as committed, also what it never heard to be.
-    /// `commands` follow on it, then the membership. The incarnation goes first: a crash in between leaves a node that
-    /// finds nobody and elects nobody, and the same can be done again.
+    /// Makes this node the only member of a new cluster. Its whole log counts as committed, including entries that it
+    /// never saw committed. `commands` are appended, followed by the new membership.
+    ///
+    /// The new incarnation is saved first. A crash after that leaves a node that cannot reach any peer or win an
+    /// election, and the operation can be repeated.
     package mutating func standAlone(
         after recovered: Recovered, running commands: [[UInt8]], boot: UInt64, cluster: ClusterIncarnation
     ) throws(StorageError) {

@@ -1,19 +1,22 @@
 import Posix
 
-/// All that one node keeps on disk: identity, write-ahead log, newest snapshot, known peers.
+/// Everything that one node stores on disk: its identity, the write-ahead log, the newest snapshot and what it knows
+/// about its peers.
 ///
-///     identity · lock · peers · starts · peer-starts · spare · wal/…wal · wal/commit.tmp · snapshots/…snapshot
+/// The data directory contains `identity`, `lock`, `peers`, `starts`, `peer-starts`, `spare`, `wal/*.wal`,
+/// `wal/commit.tmp` and `snapshots/*.snapshot`.
 package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     package let identity: NodeIdentity
     private let disk: D
     private let directory: String
     private var log: WriteAheadLog<D>
     private let commitFile: CommitFile<D>
-    /// Snapshots of the node's own state are saved through it, beside what goes on here.
+    /// The snapshot files. The snapshot thread saves the node's own snapshots through this store, concurrently with log
+    /// writes.
     package let snapshots: SnapshotStore<D>
-    /// By name; see `saveUnsaved`.
+    /// The contents of small files, by file name, that `flushUnsavedFiles` has yet to write.
     private var unsaved: [String: [UInt8]] = [:]
-    /// The first failure ever; nothing is written after it.
+    /// The first storage error. Nothing is written once it is set.
     private var failure: StorageError?
 
     private static var logName: String { "wal" }
@@ -22,12 +25,13 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     package struct Recovered: Sendable {
         package var hardState = HardState()
         package var snapshot: Snapshot?
-        /// They follow on the snapshot.
+        /// The log entries that follow the snapshot.
         package var entries: [Entry] = []
-        /// Nil if the commit index is unknown.
+        /// The persisted commit position, or nil if it is unknown.
         package var commit: LogPosition?
         package var peers = PeerRegistry()
-        /// Where the end of the log was cut off, because its write had not been finished; nobody was told it was done.
+        /// The offset at which a torn write was discarded from the end of the log, if any. That write was never
+        /// acknowledged.
         package var tornAt: Int?
 
         package init() {}
@@ -36,7 +40,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     package struct Owner: Sendable {
         package var cluster: String
         package var node: NodeID
-        /// The incarnation of a directory that has to be made first.
+        /// The incarnation to assign if the directory has to be initialized.
         package var newIncarnation: UInt64
         package var created: String
 
@@ -60,14 +64,15 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
             disk: disk, directory: "\(directory)/\(Self.snapshotsName)", incarnation: identity.incarnation)
     }
 
-    /// Opens the data of `owner`, making the directory's content when it is empty. The caller holds its lock.
+    /// Opens the data directory of `owner` and initializes it if it is empty. The caller must hold the directory's
+    /// lock.
     package static func open(
         _ directory: String, disk: D, owner: Owner, options: WriteAheadLog<D>.Options = .init(),
         into recovered: inout Recovered
     ) throws(StorageError) -> NodeStorage {
         var identity = try identity(directory, disk, owner)
         do throws(SystemError) {
-            // An earlier process may have written its identity and ended before that was durable.
+            // An earlier process may have written the identity file and exited before it was durable.
             try disk.syncDirectory(directory)
         } catch { throw .system(error) }
         guard identity.isComplete else {
@@ -94,12 +99,12 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         return storage
     }
 
-    /// Makes the tickets durable, in their order, with one sync for all that lie between two snapshots.
+    /// Makes the tickets durable in order. Tickets between two snapshots share a single sync.
     package mutating func persist(_ tickets: [WriteTicket]) throws(StorageError) {
         try latched { (self) throws(StorageError) in try self.write(tickets) }
     }
 
-    /// A snapshot through `index` is durable: lets the older ones and the log before it go.
+    /// Deletes the older snapshots and the log segments that the durable snapshot at `index` covers.
     package mutating func forget(before index: LogIndex) throws(StorageError) {
         try latched { (self) throws(StorageError) in try self.removeCovered(before: index) }
     }
@@ -117,7 +122,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         try saveUnsaved()
     }
 
-    /// Tries again to write small files for which there was no room; what they say of the peers holds in memory meanwhile.
+    /// Writes the pending peer files. Files that do not fit on the disk stay pending, and their in-memory state remains
+    /// in effect.
     package mutating func saveUnsaved() throws(StorageError) {
         if unsaved.isEmpty { return }
         try latched { (self) throws(StorageError) in
@@ -131,13 +137,13 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    /// Looks how much can still be written.
+    /// Measures the remaining disk space, creating the spare file first if possible.
     package mutating func room() -> DiskRoom {
         disk.keepSpare(in: directory, makes: true)
         return DiskRoom(log: log.room(), files: disk.freeBytes(in: directory) ?? .max)
     }
 
-    /// Lets nothing through after the first failure.
+    /// Runs `body` unless an earlier operation has failed. The first error is stored and rethrown by all later calls.
     private mutating func latched(
         _ body: (inout NodeStorage) throws(StorageError) -> Void
     ) throws(StorageError) {
@@ -153,7 +159,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         for ticket in tickets {
             if let state = ticket.hardState { records.append(.hardState(state)) }
             if let snapshot = ticket.snapshot {
-                // The term first: a snapshot of a term that this node has not reached must not be found at a restart.
+                // Write the hard state first, so that a restart never finds a snapshot from a term that this node has
+                // not reached.
                 try log.append(records)
                 try snapshots.save(snapshot)
                 records = [.reset(LogPosition(term: snapshot.term, index: snapshot.index))]
@@ -172,8 +179,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         try log.compact(before: index)
     }
 
-    /// The entries that count after `snapshot`. A log from before a snapshot that the leader sent is reset, which the
-    /// crash between the two writes had prevented.
+    /// Returns the valid entries after `snapshot`. If a crash occurred between saving a leader's snapshot and resetting
+    /// the log, the reset is written now.
     private mutating func join(_ replay: LogReplay, to snapshot: Snapshot?) throws(StorageError) -> [Entry] {
         switch replay.continuation(after: snapshot) {
         case .entries(let entries):
@@ -188,7 +195,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    /// The identity on disk, or a new one, saved as not complete.
+    /// Loads and verifies the identity file, or creates one that is marked as incomplete.
     private static func identity(_ directory: String, _ disk: D, _ owner: Owner) throws(StorageError) -> NodeIdentity {
         guard let bytes = try contents(of: NodeIdentity.fileName, in: directory, disk) else {
             return try newIdentity(directory, disk, owner)
@@ -233,7 +240,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         } catch { throw .system(error) }
     }
 
-    /// The first segment. Also where an earlier try was interrupted: no node has run on what that one left.
+    /// Creates the log with its first segment. It is safe to overwrite an interrupted earlier attempt, because no node
+    /// has run on that data.
     static func makeLog(
         _ directory: String, _ disk: D, _ identity: NodeIdentity, _ options: WriteAheadLog<D>.Options
     ) throws(StorageError) -> WriteAheadLog<D> {

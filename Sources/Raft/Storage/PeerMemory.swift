@@ -1,13 +1,13 @@
 import Posix
 
-/// What this node remembers of the others' data directories, so that one that was set back is not taken for what it was;
-/// the file `peer-starts`.
+/// The file `peer-starts`, which records the latest known start and committed index of each peer. It is used to detect
+/// a peer whose data directory was rolled back to an older copy.
 package struct PeerMemory: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
-        /// Of the directory.
+        /// The incarnation of the peer's data directory.
         package var incarnation: UInt64
         package var start: StartHistory.Start
-        /// Committed, and durable there: no log of that node ends before it any more.
+        /// An index that is committed and durable on the peer, so its log can never legitimately end before it.
         package var held: LogIndex
     }
 
@@ -20,7 +20,7 @@ package struct PeerMemory: Equatable, Sendable {
 
     package enum Verdict: Equatable, Sendable {
         case known
-        /// Taken down: the memory has to be saved.
+        /// The peer's start was new and has been recorded, so the registry must be saved.
         case news
         case setBack
     }
@@ -37,7 +37,7 @@ package struct PeerMemory: Equatable, Sendable {
         return .news
     }
 
-    /// True when that is news.
+    /// Records that `node` durably stores the committed log up to `index`. Returns true if the registry changed.
     package mutating func note(_ node: NodeID, holds index: LogIndex) -> Bool {
         guard let entry = nodes[node], entry.held < index else { return false }
         nodes[node]!.held = index
@@ -66,7 +66,7 @@ package struct PeerMemory: Equatable, Sendable {
         return memory
     }
 
-    /// Nothing where there is no such file yet.
+    /// Loads the registry, or returns an empty one if the file does not exist yet.
     package static func load<D: Disk>(from directory: String, _ disk: D) throws(StorageError) -> PeerMemory {
         let bytes: [UInt8]
         do throws(SystemError) {

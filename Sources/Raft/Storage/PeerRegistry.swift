@@ -1,9 +1,9 @@
 import Posix
 
-/// Whom this node belongs with: the incarnation of the cluster, and those of the other nodes as they were first met;
-/// the file `peers` in the data directory.
+/// The file `peers` in the data directory, which records the cluster's incarnation and the incarnation that each peer
+/// had at first contact.
 package struct PeerRegistry: Equatable, Sendable {
-    /// nil for the cluster as it was founded.
+    /// The cluster's incarnation, or nil for the original one.
     package var cluster: ClusterIncarnation?
     package private(set) var incarnations: [NodeID: UInt64]
 
@@ -18,9 +18,9 @@ package struct PeerRegistry: Equatable, Sendable {
 
     package enum Verdict: Sendable {
         case known
-        /// Met for the first time and taken down: the registry has to be saved.
+        /// This was the first contact with the peer. Its incarnation has been recorded, so the registry must be saved.
         case new
-        /// Not the one first met under this id.
+        /// The peer's incarnation differs from the one that was first seen with this node ID.
         case stranger(expected: UInt64)
     }
 

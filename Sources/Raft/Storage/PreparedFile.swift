@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Synchronization
 
-/// A file that is made on a thread of its own, for the moment at which it is needed.
+/// A zero-filled file that is created on a background thread before it is needed.
 final class PreparedFile: Sendable {
     let path: String
     let bytes: Int
@@ -11,7 +11,7 @@ final class PreparedFile: Sendable {
     private let hasEnded = Atomic(false)
     private let thread: Mutex<Posix.Thread?>
 
-    /// Nil when there can be no thread; the file is then made when it is needed.
+    /// Starts creating the file. Returns nil if no thread can be started, in which case the file is created on demand.
     init?(_ path: String, reserving bytes: Int) {
         self.path = path
         self.bytes = bytes
@@ -20,7 +20,7 @@ final class PreparedFile: Sendable {
             let started = try? Posix.Thread(
                 name: "prepare",
                 {
-                    // What fails here fails again, and is told, when the file is needed.
+                    // Ignore errors. The creation is repeated when the file is needed, and any error is reported then.
                     let made = try? FileSystem.make(path, filledTo: bytes)
                     self.file.withLock { $0 = made }
                     self.hasEnded.store(true, ordering: .releasing)
@@ -29,13 +29,11 @@ final class PreparedFile: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// The file is there.
     var isReady: Bool { hasEnded.load(ordering: .acquiring) && file.withLock { $0 != nil } }
 
-    /// It could not be made.
     var hasFailed: Bool { hasEnded.load(ordering: .acquiring) && !isReady }
 
-    /// Waits until the file is made. Call at most once.
+    /// Waits for the background thread and returns the file, or nil if it could not be created. Call this at most once.
     func take() -> FileSystem.File? {
         thread.withLock { $0.take() }?.join()
         return file.withLock { $0.take() }

@@ -1,7 +1,7 @@
 import Posix
 
-/// A small file that people can read and that notices when a byte of it changed: a title, lines of `key value`, and a
-/// last line with the checksum of all before.
+/// A small, human-readable file format that detects corruption. It has a title line, `key value` lines and a final line
+/// with the checksum of everything before it.
 package struct SealedText: Sendable {
     package struct Line: Sendable {
         package var key: String

@@ -1,19 +1,19 @@
 import Posix
 
-/// The first bytes of a segment file of the write-ahead log.
+/// The header of a write-ahead log segment file.
 ///
-/// A segment gets its name only after its header is durable, so a header that does not check is damage, never a
-/// torn write. It also seals its predecessor: where that one ends is fixed from now on.
+/// A segment gets its final name only after its header is durable, so an invalid header is always corruption and never
+/// a torn write. The header also seals the previous segment by recording where that one ends.
 struct SegmentHeader: Sendable {
     static let size = 48
-    private static let magic: UInt64 = 0x314C_4157_4E57_4721  // "!GWNWAL1" in the file
+    private static let magic: UInt64 = 0x314C_4157_4E57_4721  // Stored as "!GWNWAL1".
     private static let version: UInt32 = 1
 
-    /// 1 and up, without gaps.
+    /// The segment number. Numbers start at 1 and have no gaps.
     var number: UInt64
-    /// The data directory this segment belongs to.
+    /// The incarnation of the data directory that this segment belongs to.
     var incarnation: UInt64
-    /// Where the valid bytes of segment `number - 1` end.
+    /// The offset at which the valid data of the previous segment ends.
     var previousEnd: UInt64
     /// The sequence number of this segment's first batch.
     var firstSequence: UInt64
@@ -49,7 +49,7 @@ struct SegmentHeader: Sendable {
         return header
     }
 
-    /// `00000000000000000001.wal`
+    /// Returns a segment's file name, such as `00000000000000000001.wal`.
     static func fileName(_ number: UInt64) -> String { String(number, digits: 20) + ".wal" }
 
     static func number(ofFile name: String) -> UInt64? {

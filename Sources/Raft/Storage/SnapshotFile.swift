@@ -1,11 +1,10 @@
 import Posix
 
-/// The binary form of a snapshot on disk:
-///
-///     magic 8 · version 4 · data directory 8 · index 8 · term 8 · membership · state length 8 · state checksum 4 ·
-///     checksum of all before 4 · state
+/// The on-disk format of a snapshot. With sizes in bytes, the fields are: magic (8), version (4), data directory
+/// incarnation (8), index (8), term (8), membership, state length (8), state checksum (4), checksum of all preceding
+/// fields (4) and the state.
 enum SnapshotFile {
-    private static let magic: UInt64 = 0x3150_414E_5357_4721  // "!GWSNAP1" in the file
+    private static let magic: UInt64 = 0x3150_414E_5357_4721  // Stored as "!GWSNAP1".
     private static let version: UInt32 = 1
 
     static func encode(_ snapshot: Snapshot, incarnation: UInt64) -> [UInt8] {
@@ -56,7 +55,7 @@ enum SnapshotFile {
         return snapshot
     }
 
-    /// `00000000000000000042.snapshot` for a snapshot through index 42.
+    /// Returns a snapshot's file name, such as `00000000000000000042.snapshot` for index 42.
     static func name(_ index: LogIndex) -> String { String(index.number, digits: 20) + ".snapshot" }
 
     static func index(ofFile name: String) -> LogIndex? {

@@ -1,6 +1,7 @@
 import Posix
 
-/// The snapshot files of one node. Only the newest one is kept: it is durable before the log before it goes.
+/// Manages the snapshot files of one node. Only the newest snapshot is kept, and it is durable before the log that it
+/// covers is removed.
 package struct SnapshotStore<D: Disk>: Sendable {
     private let disk: D
     private let directory: String
@@ -12,14 +13,14 @@ package struct SnapshotStore<D: Disk>: Sendable {
         self.incarnation = incarnation
     }
 
-    /// The newest snapshot, nil when there is none yet. An older one is never taken in its place: the log between
-    /// the two is gone.
+    /// Loads the newest snapshot, or returns nil if there is none. It never falls back to an older one, because the log
+    /// between the two has been compacted.
     package func load() throws(StorageError) -> Snapshot? {
         let newest: LogIndex?
         do throws(SystemError) {
             let names = try disk.names(in: directory)
             try disk.removeTemporaries(in: directory, names: names)
-            // A name that the last process saw may not be on the disk yet.
+            // A file that the previous process renamed into place may not be durable yet.
             try disk.syncDirectory(directory)
             newest = names.compactMap(SnapshotFile.index(ofFile:)).max()
         } catch { throw .system(error) }
@@ -38,7 +39,7 @@ package struct SnapshotStore<D: Disk>: Sendable {
         }
     }
 
-    /// Returns when the snapshot is durable.
+    /// Writes the snapshot and returns once it is durable.
     package func save(_ snapshot: Snapshot) throws(StorageError) {
         do throws(SystemError) {
             try disk.replace(
@@ -47,14 +48,13 @@ package struct SnapshotStore<D: Disk>: Sendable {
         } catch { throw .system(error) }
     }
 
-    /// Removes what is left of one that could not be saved.
+    /// Removes the temporary file of a snapshot that could not be saved.
     package func discardUnfinished(_ index: LogIndex) throws(StorageError) {
         do throws(SystemError) {
             try disk.remove("\(directory)/\(SnapshotFile.name(index))\(temporarySuffix)")
         } catch { throw .system(error) }
     }
 
-    /// Removes all snapshots before the one at `index`.
     package func removeOlder(than index: LogIndex) throws(StorageError) {
         do throws(SystemError) {
             for name in try disk.names(in: directory) {

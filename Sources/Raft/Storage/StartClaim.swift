@@ -1,13 +1,13 @@
 import Posix
 
-/// What a node says first on each connection that it dialled: from which starts and up to where its data goes on. It travels
-/// as a note, which programs that do not know it leave unread.
+/// The first message on every connection that a node dials. It carries the node's start history and last log index, so
+/// that the peer can detect a rolled-back data directory. It is sent as a peer message, which older versions ignore.
 package struct StartClaim: Equatable, Sendable {
     package var history: StartHistory
-    /// The last entry of its log.
+    /// The index of the last entry in the sender's log.
     package var last: LogIndex
 
-    /// No other note begins so.
+    /// The first byte of the message, which no other peer message uses.
     private static let kind: UInt8 = 0xC5
     private static let version: UInt8 = 1
 
@@ -27,7 +27,7 @@ package struct StartClaim: Equatable, Sendable {
         return writer.bytes
     }
 
-    /// Nil for any other note.
+    /// Decodes the message. Returns nil if `bytes` is another kind of peer message.
     package init?(_ note: [UInt8]) throws(DecodingFault) {
         guard note.first == Self.kind, note.dropFirst().first == Self.version else { return nil }
         var reader = BinaryReader(note, in: 2..<note.count)
@@ -39,7 +39,7 @@ package struct StartClaim: Equatable, Sendable {
         }
         var marks: [UInt64] = []
         for _ in 0..<kept { marks.append(try reader.read(UInt64.self)) }
-        // A later version may say more.
+        // Ignore trailing bytes, because a later version may add fields.
         history = StartHistory(marks: marks, count: count)
     }
 }

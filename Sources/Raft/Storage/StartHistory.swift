@@ -1,20 +1,19 @@
 import Posix
 
-/// The starts of this node on its data directory, each with a mark of its own; the file `starts` in it.
+/// The file `starts` in the data directory, which records a random mark for each start of this node.
 ///
-/// The peers remember the newest one that they met. A directory that was set back to an older copy does not have it, and
-/// what was acknowledged since is gone.
+/// Peers remember the newest start that they have seen. A directory that was rolled back to an older copy lacks that
+/// start, and has lost everything that it acknowledged since.
 package struct StartHistory: Equatable, Sendable {
-    /// Newest last.
+    /// The random marks of the most recent starts, oldest first.
     package private(set) var marks: [UInt64]
-    /// Of all starts there were, the kept ones included.
+    /// The total number of starts, including those whose marks were discarded.
     package private(set) var count: UInt64
 
     static let fileName = "starts"
     private static let title = "gwnode starts 1"
     private static let countKey = "count"
     private static let markKey = "mark"
-    /// Older ones are forgotten.
     package static let limit = 256
 
     package init(marks: [UInt64] = [], count: UInt64? = nil) {
@@ -22,7 +21,7 @@ package struct StartHistory: Equatable, Sendable {
         self.count = count ?? UInt64(marks.count)
     }
 
-    /// One start, as others remember it.
+    /// The sequence number and random mark by which peers remember one start of a node.
     package struct Start: Equatable, Sendable {
         package var number: UInt64
         package var mark: UInt64
@@ -35,7 +34,8 @@ package struct StartHistory: Equatable, Sendable {
 
     package var newest: Start? { marks.last.map { Start(number: count, mark: $0) } }
 
-    /// False when this directory has never seen that start. One from before the oldest mark that is kept is believed.
+    /// Returns false if `start` never happened in this directory. A start that is older than all retained marks is
+    /// trusted.
     package func has(_ start: Start) -> Bool {
         guard start.number <= count else { return false }
         let age = count - start.number
@@ -47,8 +47,8 @@ package struct StartHistory: Equatable, Sendable {
         count += 1
     }
 
-    /// The history with this start in it, which is durable on return. A process that takes over from a running one goes on
-    /// with its start.
+    /// Durably adds this start to the history and returns the result. In an upgrade, the new process continues the old
+    /// one's start and adds none.
     package static func begin<D: Disk>(
         _ mark: UInt64, isUpgrade: Bool, in directory: String, _ disk: D
     ) throws(StorageError) -> StartHistory {

@@ -1,16 +1,15 @@
 import Posix
 
-/// Why storage can not go on. None of them is retried: the node stops, and a person decides.
+/// A fatal storage error. None is retried: the node stops, and an operator has to intervene.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// A file operation failed. After a failed write or sync nothing is written any more, for the kernel may have
-    /// dropped what it could not write (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
+    /// A file operation failed. Nothing is written after a failed write or sync, because the kernel may have dropped
+    /// the data that it could not write (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).
     case system(SystemError)
-    /// A file holds something else than what was written there.
     case damaged(file: String, offset: Int, problem: String)
-    /// The data directory and this node do not belong together.
+    /// The data directory does not belong to this node, or is not in the expected state.
     case mismatch(directory: String, problem: String)
     case inUse(directory: String, process: Int32?)
-    /// The disk takes so long that no more writes can be queued.
+    /// The disk is so slow that the write queue is full.
     case behind
 
     package var description: String {

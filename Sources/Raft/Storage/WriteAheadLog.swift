@@ -1,14 +1,14 @@
 import Posix
 
-/// The durable log of one node: segments of batches, only ever appended to.
+/// A node's durable log: append-only segment files that consist of batches.
 ///
-/// After an error no method may be called any more.
+/// A record is durable once `append` returns. Written data is never modified. A suffix of the Raft log is truncated by
+/// appending the entries that replace it, and a prefix is removed by deleting whole segments that a snapshot covers.
 ///
-/// A record counts from the return of the `append` that wrote it. A suffix of the log is cut by the entries that take
-/// its place, never by changing what was written; a prefix goes by removing whole segments that a snapshot covers.
+/// No method may be called after one has thrown.
 package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     package struct Options: Sendable {
-        /// Set aside for each segment; a larger batch gets a larger segment.
+        /// The preallocated size of each segment. A batch that exceeds it gets a larger segment.
         package var segmentBytes: Int
 
         package init(segmentBytes: Int = 8 << 20) { self.segmentBytes = segmentBytes }
@@ -22,16 +22,16 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     private var file: D.File
     private var end: Int
     private var capacity: Int
-    /// The file of the next segment is being made.
+    /// Whether the file of the next segment is being created in the background.
     private var preparesNext = false
     private var nextSequence: UInt64
     private var hardState: HardState
-    /// Bytes of batches written since the log was opened.
+    /// The total size of the batches written since the log was opened.
     package private(set) var bytesAppended: UInt64 = 0
-    /// Where recovery cut off a write that had not been finished, in the newest segment.
+    /// The offset in the newest segment at which recovery discarded a torn write, if any.
     package private(set) var tornAt: Int?
 
-    /// Makes the first segment of a new log in an empty directory.
+    /// Creates a new log with its first segment in an empty directory.
     package static func create(
         in directory: String, disk: D, incarnation: UInt64, options: Options = Options()
     ) throws(StorageError) -> WriteAheadLog {
@@ -45,8 +45,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
             capacity: first.capacity, nextSequence: 2, hardState: HardState())
     }
 
-    /// Reads an existing log and makes it ready to go on. What was read is durable on return, also what a crash of the
-    /// process (not the machine) left unsynced, and what an earlier sync failed to write but left in memory.
+    /// Reads an existing log and prepares it for appending. Everything that was read is durable on return, including
+    /// data that a process crash left unsynced and data that a failed sync left only in the page cache.
     package static func recover(
         _ directory: String, disk: D, incarnation: UInt64, options: Options = Options(),
         into replayed: inout LogReplay
@@ -67,7 +67,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         let file: D.File
         do throws(SystemError) {
             file = try disk.open("\(directory)/\(SegmentHeader.fileName(last))")
-            // After a failed sync the kernel may take what it did not write for written: only writing it again helps.
+            // After a failed sync the kernel may mark unwritten pages as clean, so the only fix is to write the batch
+            // again.
             try disk.write(Array(recovery.lastBatch.bytes), to: file, at: recovery.lastBatch.start)
             try disk.sync(file)
             try disk.syncDirectory(directory)
@@ -85,7 +86,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         return log
     }
 
-    /// Writes `records` and returns when they are durable.
+    /// Writes `records` and returns once they are durable.
     package mutating func append(_ records: [LogRecord]) throws(StorageError) {
         var rest = records[...]
         while !rest.isEmpty {
@@ -95,20 +96,22 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    /// Removes the segments that hold only what is before `index`, the last position of a durable snapshot. The one
-    /// that holds `index` stays: recovery finds the snapshot's place in the log by it.
+    /// Deletes the segments that only have entries before `index`, the last index of a durable snapshot. The segment
+    /// with `index` is kept, because recovery uses that entry to match the snapshot to the log.
     package mutating func compact(before index: LogIndex) throws(StorageError) {
         do throws(SystemError) {
             while segments.count > 1, segments[0].reach < index {
                 try disk.remove("\(directory)/\(SegmentHeader.fileName(segments[0].number))")
-                // Each on its own: a crash that kept a later removal and lost an earlier one would leave a gap.
+                // Sync after each removal. A crash that preserved a later removal but lost an earlier one would leave a
+                // gap.
                 try disk.syncDirectory(directory)
                 segments.removeFirst()
             }
         } catch { throw .system(error) }
     }
 
-    /// Bytes that are sure to find a place here: a batch is written whole, so this may be less than is free.
+    /// Returns the number of bytes that are certain to fit into the log, or `Int.max` if space is plentiful. A batch
+    /// cannot span segments, so this may be less than the free space.
     package mutating func room() -> Int {
         guard let free = disk.freeBytes(in: directory), free < Self.plenty else { return .max }
         if free > options.segmentBytes * 4 { return free / 2 }
@@ -116,19 +119,20 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         if disk.isPrepared("\(directory)/\(next)\(temporarySuffix)") {
             return max(capacity - end, options.segmentBytes)
         }
-        // It may have failed, and there be room again.
+        // Preparing the next segment may have failed earlier, and there may be enough space again now.
         if end > capacity / 2, free > options.segmentBytes + Self.slack { prepareNext() }
         return capacity - end
     }
 
-    /// With so much free nothing has to be counted: a few times what may be under way.
+    /// The free space above which no accounting is needed. It is several times the amount of data that can be in
+    /// flight.
     private static var plenty: Int { 128 << 20 }
-    /// Left for other files.
+    /// The disk space that is left for other files when a segment is preallocated.
     private static var slack: Int { 1 << 20 }
 
     private var key: UInt32 { Batch.key(of: incarnation) }
 
-    /// How many of the first `records` go into one batch: at least one.
+    /// Returns how many of the leading `records` fit into one batch, which is at least one.
     private static func batchLength(of records: ArraySlice<LogRecord>) -> Int {
         var bytes = 0
         var count = 0
@@ -160,7 +164,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         }
     }
 
-    /// Seals the last segment where it ends now and goes on in a new one.
+    /// Seals the current segment at its current end and switches to a new one with space for at least `bytes`.
     private mutating func roll(roomFor bytes: Int) throws(StorageError) {
         let number = segments[segments.count - 1].number + 1
         let segment = try NewSegment(
@@ -183,14 +187,14 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     }
 }
 
-/// A segment file made durable under its name, with its header and a first batch that repeats the hard state, so that
-/// the segments before it can go.
+/// A newly created, durable segment file. It contains the header and a first batch that repeats the hard state, so that
+/// earlier segments can be deleted.
 private struct NewSegment<D: Disk> {
     let file: D.File
     let end: Int
     let capacity: Int
 
-    /// Of the header and the first batch, whatever they say.
+    /// The fixed size of a segment's header plus its first batch.
     private static var startBytes: Int {
         SegmentHeader.size + Batch.encode([.hardState(HardState())], sequence: 0, key: 0, at: 0).count
     }

@@ -1,10 +1,11 @@
-/// How a node names its cluster to others: `web` as founded, `web@5f3a` in a later incarnation, `web@?` while it has
-/// nothing of the cluster yet and takes the incarnation of whoever greets it. A cluster's name has no `@` in it.
+/// The cluster name and incarnation that a node sends in the handshake. The form is `web` for the original cluster,
+/// `web@5f3a` for a later incarnation, and `web@?` for a node without data, which adopts the incarnation of the first
+/// peer that connects to it. Cluster names never contain `@`.
 package struct ClusterTitle: Sendable, CustomStringConvertible {
     package enum Life: Equatable, Sendable {
         case founding
         case later(ClusterIncarnation)
-        /// Of a node that joins and has neither voted nor stored anything.
+        /// The node is joining and has not voted or stored anything, so it has no incarnation yet.
         case unknown
     }
 
@@ -16,7 +17,8 @@ package struct ClusterTitle: Sendable, CustomStringConvertible {
         self.life = life
     }
 
-    /// What is after the `@` and can not be read belongs to no incarnation of this version, so all of it is the name.
+    /// Parses the handshake form. If the part after `@` is not a valid incarnation, the whole text is treated as the
+    /// name.
     package init(_ text: String) {
         let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
         self.init(name: String(parts[0]), life: .founding)
@@ -38,7 +40,7 @@ package struct ClusterTitle: Sendable, CustomStringConvertible {
         }
     }
 
-    /// Nodes that may talk to each other.
+    /// Returns whether a node of this cluster and incarnation may communicate with a node of `other`.
     package func goes(with other: ClusterTitle) -> Bool {
         name == other.name && (life == other.life || life == .unknown || other.life == .unknown)
     }

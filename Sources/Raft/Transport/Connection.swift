@@ -3,20 +3,20 @@ import Glibc
 import Posix
 import TLS
 
-/// One open socket to another node, whichever end dialled.
+/// One inbound or outbound TCP connection to another node.
 final class Connection {
     enum Purpose: Equatable {
-        /// This node dialled: Raft's messages go out here, only the answer to the greeting comes in.
+        /// An outbound connection. It carries Raft messages to the peer, and only receives the handshake reply or a
+        /// refusal.
         case dialed(NodeID, Message.Lane)
-        /// The other end dialled and has not greeted yet.
+        /// An inbound connection that has not sent its hello yet.
         case unknown
-        /// The other end dialled and was welcomed.
+        /// An inbound connection that has completed the handshake.
         case accepted(NodeID, Message.Lane)
     }
 
     enum Phase: Equatable {
         case connecting
-        /// The handshake of TLS.
         case securing
         case greeting
         case open
@@ -26,23 +26,21 @@ final class Connection {
     let address: SocketAddress
     var purpose: Purpose
     var phase: Phase
-    /// Until then the greeting has to be over; nil once it is.
+    /// The deadline for completing the handshake, or nil once it is complete.
     var deadline: Instant?
     var parser = FrameParser()
     var output: SendQueue
-    /// Nil where nothing is secured.
     private let session: TLSSession?
-    /// When it was last received on before it was known who it is; see `Transport.stepsOfStrangers`.
+    /// The value of `PeerTransport.handshakeStepCount` when this connection was last served while unauthenticated.
     var lastStep: UInt64 = 0
-    /// What came first is for consensus.
+    /// Whether the first bytes have been checked for a `HostConnectionPreface`.
     var isLookedAt = false
-    /// The transport has let go of it.
     var isForgotten = false
-    /// Whether the poller waits for room to send.
+    /// Whether the socket is registered with the poller for writability.
     var awaitsRoom = false
     private let socket: FileDescriptor
 
-    /// Bytes read at one time from one connection, so that no peer keeps the others waiting.
+    /// The maximum number of bytes to read from a control lane at a time, so that one peer cannot starve the others.
     private static let controlReadLimit = 256 << 10
     private static let bulkReadLimit = 1 << 20
 
@@ -76,7 +74,8 @@ final class Connection {
         }
     }
 
-    /// Nobody has shown who is at the other end: what comes may be a handshake, which costs more than any message.
+    /// Whether the remote end has yet to prove its identity. Its input may be a TLS handshake, which costs far more
+    /// than any message.
     var isStranger: Bool { purpose == .unknown || phase == .securing }
 
     func isWith(_ node: NodeID) -> Bool {
@@ -95,16 +94,15 @@ final class Connection {
 
     var isSecured: Bool { session != nil }
 
-    /// The handshake is over, or there is none.
+    /// Whether the TLS handshake is complete or TLS is not in use.
     var mayGreet: Bool { session?.state != .handshake }
 
-    /// Whether the certificate of the other end is that node's; true where nothing is secured.
+    /// Returns whether the peer's certificate was issued for `name`. It is always true without TLS.
     func isCertified(as name: NodeName) -> Bool { session.map { $0.peerURIs.contains(name.uri) } ?? true }
 
-    /// For whom the certificate of the other end is.
     var certifiedFor: String { session?.peerURIs.joined(separator: ", ") ?? "" }
 
-    /// Queues a frame, whole or not at all: false when it does not fit.
+    /// Queues a complete frame. Returns false, and queues nothing, if the frame does not fit.
     @discardableResult
     func queue(_ frame: FrameBody) -> Bool {
         let bytes = frame.encoded()
@@ -119,22 +117,22 @@ final class Connection {
         return true
     }
 
-    /// Sets the handshake going, if there is one.
+    /// Starts the TLS handshake if the connection uses TLS.
     func secure() throws(TLSFailure) {
         try session?.begin()
         takeSecured()
     }
 
-    /// Sends what the socket takes now.
+    /// Writes as much queued output as the socket accepts without blocking.
     func flush() throws(SystemError) { try output.flush(into: descriptor) }
 
-    /// Says why the connection is about to be closed, as far as that can be said.
+    /// Makes a best-effort attempt to send a frame that explains why the connection is about to be closed.
     func sayLast(_ frame: FrameBody) {
         if mayGreet { queue(frame) }
         try? flush()
     }
 
-    /// Says it to an end that does not speak TLS.
+    /// Sends a final frame unencrypted, for a peer that does not speak TLS.
     func sayLastInPlain(_ frame: FrameBody) {
         output = SendQueue(limit: frame.encoded().count)
         output.append(frame.encoded())
@@ -143,7 +141,7 @@ final class Connection {
 
     private func takeSecured() { session?.takeOutput { output.append($0) } }
 
-    /// Takes what has arrived, up to a limit, into the parser. `scratch` is the caller's buffer.
+    /// Reads the available bytes into the parser, up to the lane's read limit. `scratch` is a temporary buffer.
     func read(using scratch: UnsafeMutableRawBufferPointer) -> ReadResult {
         var rest = lane == .bulk ? Self.bulkReadLimit : Self.controlReadLimit
         while rest > 0 {
@@ -161,12 +159,12 @@ final class Connection {
 
     private func takeIn(_ bytes: UnsafeRawBufferPointer) throws(TLSFailure) {
         guard let session else { return parser.append(bytes) }
-        // An alert says why, also when this throws.
+        // Queue the TLS output even if receiving throws, because an alert tells the peer what went wrong.
         defer { takeSecured() }
         try session.receive(bytes) { parser.append($0) }
     }
 
-    /// The kernel gives the connection up when sent bytes stay unacknowledged for this long.
+    /// Makes the kernel abort the connection if sent data stays unacknowledged for `timeout` (TCP_USER_TIMEOUT).
     func setUserTimeout(_ limit: Nanoseconds) {
         try? Socket.set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(limit.count / 1_000_000))
     }

@@ -1,24 +1,26 @@
 import Posix
 
-/// One lane to one peer, as the end that dials sees it: pure state, without sockets.
+/// The reconnect state machine of one outbound lane to a peer. It performs no I/O.
 package struct Dialer {
     package enum State: Equatable {
         case waiting(until: Instant)
         case resolving
-        /// A connection is being made or greeted.
+        /// The connect or the handshake is in progress.
         case dialing(token: UInt64)
         case open(token: UInt64)
     }
 
-    /// Short, for a dying process closes its connections a little before its listener, which is the proof.
+    /// The first retry delay. It is short because a dying process closes its connections just before its listener, and
+    /// only the closed listener proves that it is dead.
     static let shortestPause = Nanoseconds.milliseconds(1)
     static let longestPause = Nanoseconds.milliseconds(200)
-    /// After the other end said why it will not have us.
+    /// The retry delay after a connection was refused during the handshake.
     static let pauseAfterRefusal = Nanoseconds.seconds(1)
 
     package private(set) var state = State.waiting(until: .zero)
     private var pause = shortestPause
-    /// An open connection was lost and none has been opened since: being refused now proves that the process is gone.
+    /// Whether an open connection was lost and not yet replaced. In this state, ECONNREFUSED proves that the peer's
+    /// process is dead.
     private var isProbing = false
 
     package init() {}
@@ -33,7 +35,8 @@ package struct Dialer {
         isProbing = false
     }
 
-    /// The connection was lost. From an open one a new attempt starts at once.
+    /// Records a lost connection or a failed attempt. An open connection is redialed immediately, and a failed attempt
+    /// backs off exponentially.
     package mutating func lost(at now: Instant) {
         switch state {
         case .open:
@@ -45,20 +48,21 @@ package struct Dialer {
         }
     }
 
-    /// Nobody listens there. True once after a connection was lost: then the process is gone.
+    /// Records that a connect failed with ECONNREFUSED. Returns true the first time after an open connection was lost,
+    /// which proves that the peer's process is dead.
     package mutating func foundNobody(at now: Instant) -> Bool {
         defer { isProbing = false }
         lost(at: now)
         return isProbing
     }
 
-    /// The other end does not want us.
+    /// Records that the connection was refused by either node, and delays the next attempt by `refusalBackoff`.
     package mutating func refused(at now: Instant) {
         isProbing = false
         state = .waiting(until: now + Self.pauseAfterRefusal)
     }
 
-    /// When to dial; `distantFuture` while something is under way or open.
+    /// The time of the next connection attempt, or `distantFuture` while one is in progress or the lane is open.
     package var nextAttempt: Instant {
         switch state {
         case .waiting(let until): until

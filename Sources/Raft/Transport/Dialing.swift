@@ -3,12 +3,12 @@ import Glibc
 import Posix
 import TLS
 
-/// The dialling end: connect, say hello, be welcomed.
+/// Outbound connections: connecting, sending the hello and receiving the welcome.
 extension Transport {
     func dial(_ peer: NodeID, _ lane: Message.Lane, at now: Instant) {
         guard let link = links[peer] else { return }
         guard let address = link.resolved else {
-            // An answer sets both lanes going again.
+            // One lookup serves both lanes, and its result restarts both.
             links[peer]![lane].resolve()
             let isUnderWay = link[lane == .control ? .bulk : .control].state == .resolving
             if !isUnderWay, !resolve(link.address) { links[peer]![lane].refused(at: now) }
@@ -34,7 +34,7 @@ extension Transport {
         }
     }
 
-    /// The outcome of the connect is known.
+    /// Continues with TLS or the hello once a non-blocking connect has finished, or handles its failure.
     func finishConnecting(_ connection: Connection, _ peer: NodeID, _ lane: Message.Lane, at now: Instant) {
         let code = Socket.pendingError(connection.descriptor)
         guard code == 0 else {
@@ -64,7 +64,7 @@ extension Transport {
         return try TLSSession(certificate.context(at: now), role)
     }
 
-    /// A name was looked up, or could not be.
+    /// Handles the result of a host name lookup, whether it succeeded or not.
     package func resolved(_ answer: Resolver.Answer, at now: Instant) {
         for id in links.keys where links[id]!.address == answer.address {
             links[id]!.found(answer.found)
@@ -124,7 +124,7 @@ extension Transport {
             [.event("peer-connected"), .node(peer.number), .address(address)])
     }
 
-    /// Whether the peer is the one first met under its id.
+    /// Returns whether the peer has the incarnation that was first seen with its ID. The first contact records it.
     func knows(_ peer: NodeID, _ incarnation: UInt64) -> Bool {
         switch registry.meet(peer, incarnation: incarnation) {
         case .known: return true

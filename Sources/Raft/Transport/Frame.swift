@@ -1,14 +1,14 @@
 import Posix
 
-/// The outer form of everything on a connection between nodes: body length 4 · CRC32C of the body 4 · body.
-/// The body's first byte is its kind.
+/// The framing of all data between nodes: a 4-byte body length, a 4-byte CRC32C of the body, and the body. The first
+/// byte of the body is the frame type.
 package enum Frame {
     static let headerSize = 8
-    /// The largest body once both sides have greeted: an append with one entry of the largest size and its envelope.
+    /// The maximum body size after the handshake. It fits an append with one entry of the maximum size, plus overhead.
     package static let bodyLimit = CodingLimit.commandBytes + (1 << 20)
-    /// Enough for a heartbeat and its answer.
+    /// The initial buffer capacity for a frame, which is enough for a heartbeat or its reply.
     private static let usualSize = 128
-    /// The largest body before that.
+    /// The maximum body size until the handshake is complete.
     package static let greetingLimit = 1 << 10
 
     package static func wrap(_ body: (inout BinaryWriter) -> Void) -> [UInt8] {
@@ -21,16 +21,15 @@ package enum Frame {
     }
 }
 
-/// Cuts a stream of bytes into frame bodies.
+/// Splits a byte stream into frame bodies.
 package struct FrameParser: Sendable {
     private var bytes: [UInt8] = []
     private var start = 0
-    /// The largest body accepted.
     package var bodyLimit = Frame.greetingLimit
 
     package init() {}
 
-    /// What is there begins as a handshake of TLS does (RFC 8446, section 5.1).
+    /// Whether the buffered bytes start like a TLS handshake record (RFC 8446 section 5.1).
     var beginsAsTLS: Bool { bytes.count - start > 1 && bytes[start] == 22 && bytes[start + 1] == 3 }
 
     package mutating func append(_ received: some Collection<UInt8>) {
@@ -41,7 +40,8 @@ package struct FrameParser: Sendable {
         bytes.append(contentsOf: received)
     }
 
-    /// The plain heartbeat, or answer to one, that is all there is; nil otherwise, and then `next` has it.
+    /// Consumes and returns the buffered bytes if they are exactly one fast-path heartbeat or reply. Otherwise returns
+    /// nil and leaves them for `next`.
     package mutating func nextPlain() -> PlainFrame? {
         let first = start
         guard let frame = bytes.withUnsafeBytes({ PlainFrame(UnsafeRawBufferPointer(rebasing: $0[first...])) }) else {
@@ -52,7 +52,7 @@ package struct FrameParser: Sendable {
         return frame
     }
 
-    /// The next whole body, nil when more bytes are needed.
+    /// Returns the next complete frame body, or nil if more bytes are needed.
     package mutating func next() throws(DecodingFault) -> [UInt8]? {
         var reader = BinaryReader(bytes, in: start..<bytes.count)
         guard reader.remaining >= Frame.headerSize else { return nil }

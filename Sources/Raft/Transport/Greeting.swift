@@ -1,12 +1,12 @@
 import Posix
 
-/// What the two ends of a connection tell each other before anything else.
+/// The first frame on a connection between nodes, which the dialing node sends.
 ///
-/// The end that dialled says hello; the other welcomes it, or refuses it with a reason and closes. Raft's messages
-/// flow only from the end that dialled.
+/// The accepting node replies with a welcome, or sends a refusal with a reason and closes the connection. Raft messages
+/// flow only from the dialing node to the accepting one.
 package struct Hello: Equatable, Sendable {
     package static let clusterNameBytes = 128
-    static let magic: UInt64 = 0x3154_4652_5747_5721  // "!WGWRFT1" on the wire
+    static let magic: UInt64 = 0x3154_4652_5747_5721  // Sent as "!WGWRFT1".
     package static let version: UInt16 = 1
 
     package var version = Hello.version
@@ -25,7 +25,7 @@ package struct Hello: Equatable, Sendable {
     }
 }
 
-/// "You are talking to this node."
+/// The reply to an accepted hello, which identifies the accepting node.
 package struct Welcome: Equatable, Sendable {
     package var from: NodeID
     package var incarnation: UInt64
@@ -36,18 +36,17 @@ package struct Welcome: Equatable, Sendable {
     }
 }
 
-/// The body of a frame.
 package enum FrameBody: Equatable, Sendable {
     case hello(Hello)
     case welcome(Welcome)
-    /// Why the connection is about to be closed, for the log of the end that dialled.
+    /// The reason why the connection is about to be closed, for the dialing node to log.
     case refusal(String)
-    /// The end that dialled was a member and is none any more; it comes in place of a welcome.
+    /// Sent instead of a welcome to notify the dialing node that it was removed from the cluster.
     case removed
-    /// What a node publishes about itself; opaque to Raft.
+    /// Data that a node publishes about itself, which is opaque to Raft.
     case info([UInt8])
     case message(Message)
-    /// What a host tells the host of this one node; opaque to Raft.
+    /// A message from one node's host to another's, which is opaque to Raft.
     case note([UInt8])
 
     package static let infoLimit = 64 << 10
@@ -56,7 +55,7 @@ package enum FrameBody: Equatable, Sendable {
 }
 
 extension FrameBody {
-    /// The whole frame, ready to be sent.
+    /// Returns the complete frame, including its header.
     package func encoded() -> [UInt8] {
         Frame.wrap { writer in
             switch self {
@@ -116,7 +115,7 @@ extension BinaryReader {
             throw .unexpected(at: offset - 8, expected: "the greeting of a gwnode")
         }
         let version = try read(UInt16.self)
-        // Fields may differ in another version; only this much is fixed for all of them.
+        // Only the magic number and the version are fixed across protocol versions. The remaining fields may differ.
         guard version == Hello.version else {
             throw .unexpected(at: offset - 2, expected: "protocol version \(Hello.version), not \(version)")
         }

@@ -1,22 +1,22 @@
 import Posix
 
-/// The dialled lanes of one peer and what is known of it.
+/// The two outbound lanes to one peer, and this node's connection state for that peer.
 final class Link {
     let address: String
-    /// Where it may be, in the order to try; a name that has none left is looked up again.
+    /// The peer's addresses in the order in which to try them. A host name is resolved again when none are left.
     private(set) var candidates: [SocketAddress]
     private let isNumeric: Bool
     var control = Dialer()
     var bulk = Dialer()
     var packets = PacketLossWatch()
     var framesDropped: UInt64 = 0
-    /// The newest info was not sent yet.
+    /// Whether the newest published info has yet to be sent to this peer.
     var owesInfo = false
-    /// Why the peer does not let this node in; nil once it does.
+    /// The reason why an outbound connection to the peer was refused, or nil once one is accepted.
     var refusalThere: String?
-    /// Why this node does not let the peer in; nil once it does.
+    /// The reason why this node refuses the peer's inbound connections, or nil once it accepts one.
     var refusalHere: String?
-    /// When the control lane was opened last.
+    /// The time at which the control lane was last opened.
     var openedAt = Instant.zero
 
     init(address: String) {
@@ -26,24 +26,24 @@ final class Link {
         isNumeric = numeric != nil
     }
 
-    /// Where to dial; nil when the name has to be looked up first.
+    /// The address to dial next, or nil if the host name must be resolved first.
     var resolved: SocketAddress? { candidates.first }
 
     func found(_ addresses: [SocketAddress]) { candidates = addresses }
 
-    /// Nobody was reached there whom this node was looking for: the next address is tried.
+    /// Records that the expected peer was not reached at `address`, so that the next candidate is tried.
     func failed(at address: SocketAddress) {
         if !isNumeric, candidates.first == address { candidates.removeFirst() }
     }
 
-    /// The peer said something.
     func heard(at now: Instant) {
         packets.heard(at: now)
         if refusalHere != nil { refusalHere = nil }
     }
 
-    /// After a refusal, a peer has let this node in when it has kept the connection for a while: it refuses whoever's data
-    /// was set back only after its welcome.
+    /// Returns whether a peer that refused this node earlier has now kept a connection open long enough to count as
+    /// accepting it. The welcome is no proof, because the peer detects a rolled-back data directory only after sending
+    /// it.
     func isAccepted(at now: Instant) -> Bool {
         refusalThere != nil && control.openToken != nil && now >= openedAt + Self.probation
     }

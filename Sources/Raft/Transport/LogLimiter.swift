@@ -1,6 +1,6 @@
 import Posix
 
-/// Lets one line a subject through in a while, so that a peer that tries again for ever does not fill the log.
+/// Limits warnings to one per subject and interval, so that a peer that retries forever cannot flood the log.
 struct LogLimiter {
     private static let interval = Nanoseconds.seconds(10)
     private static let subjects = 256

@@ -1,6 +1,6 @@
 import Posix
 
-// What heartbeats and their answers carry of `Lending`.
+// These extensions encode the grants in heartbeats and the borrower reports in heartbeat replies.
 
 extension BinaryWriter {
     mutating func write(_ grant: Grant?) {

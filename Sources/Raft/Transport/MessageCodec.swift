@@ -1,7 +1,7 @@
 import Posix
 
-/// The binary form of Raft's messages. What is read is consistent in itself: numbers are bounded, entries follow on
-/// one another, a chunk lies within its snapshot.
+/// The binary encoding of Raft messages. A decoded message is internally consistent: numbers are bounded, entries are
+/// contiguous, and a chunk lies within its snapshot.
 extension BinaryWriter {
     package mutating func write(_ message: Message) {
         switch message {
@@ -149,7 +149,7 @@ extension BinaryWriter {
         case .notLeader(let leader):
             write(UInt8(0))
             write(leader)
-        // Nodes of the first release know no other word for a full disk.
+        // Nodes of the first release have no code for a full disk, so it is sent as overload.
         case .overloaded, .diskFull: write(UInt8(1))
         case .tooLarge: write(UInt8(2))
         case .handingOver: write(UInt8(3))
@@ -159,7 +159,7 @@ extension BinaryWriter {
 }
 
 enum WireLimit {
-    /// Some 36 years: the sum of a few such ages does not overflow.
+    /// The maximum duration on the wire in nanoseconds, about 36 years. A sum of a few such values cannot overflow.
     static let age: UInt64 = 1 << 60
     static let entries = 1 << 16
     static let snapshotBytes: UInt64 = 4 << 30

@@ -1,13 +1,15 @@
 import Posix
 
-/// Tells a path that loses only large packets from one that was down for a while. Both let the bulk lane time out.
+/// Distinguishes a path that drops only large packets from one that was temporarily down. Both make the bulk lane time
+/// out.
 package struct PacketLossWatch {
-    /// Longer than the pauses between heartbeats and between reports; shorter than an outage that ends a connection.
+    /// The time without traffic after which a peer counts as silent. It exceeds the intervals of heartbeats and
+    /// reports, but is shorter than an outage that breaks a connection.
     private static let silence = Nanoseconds.seconds(1)
     private static let memory = Nanoseconds.seconds(30)
 
     package private(set) var lastHeard: Instant?
-    /// The peer has not been silent since then.
+    /// The start of the current period in which the peer has been heard continuously.
     private var heardSince = Instant.zero
     private var lostAt: Instant?
 
@@ -18,12 +20,12 @@ package struct PacketLossWatch {
         lastHeard = now
     }
 
-    /// The bulk lane was given up, because what was sent was not acknowledged.
+    /// Records that the bulk lane timed out because sent data was not acknowledged.
     package mutating func timedOut(at now: Instant) {
         if !isSilent(at: now), heardSince + Transport.userTimeout <= now { lostAt = now }
     }
 
-    /// Small packets arrive, and large ones did not lately.
+    /// Returns whether large packets were recently lost while small ones kept arriving.
     package func losesLargePackets(at now: Instant) -> Bool {
         lostAt.map { heardSince < $0 && now < $0 + Self.memory && !isSilent(at: now) } ?? false
     }

@@ -2,13 +2,14 @@ import CLinux
 import Glibc
 import Posix
 
-/// A plain heartbeat, or an answer to one, as it travels. Both are alike but for one byte, so they are written and read as a
-/// whole and need no memory of their own. The codec of all messages makes the same bytes of them.
+/// The wire form of a fast-path heartbeat or its reply. The two differ in one byte and have a fixed size, so they are
+/// written and parsed without allocating. The general message codec produces identical bytes.
 package struct PlainFrame {
     package var heartbeat: PlainHeartbeat
     package var isAnswer: Bool
 
-    /// The kinds of the frame and the message, four numbers, and that nothing is lent or asked for.
+    /// The body consists of the frame type, the message type, four 64-bit numbers and a flag for the absent grant or
+    /// borrower report.
     private static let bodySize = 2 + 4 * 8 + 1
     package static let size = Frame.headerSize + bodySize
 
@@ -17,7 +18,7 @@ package struct PlainFrame {
         self.isAnswer = isAnswer
     }
 
-    /// Nil for whatever else there is in `bytes`.
+    /// Returns nil unless `bytes` is exactly one valid fast-path frame.
     package init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count == Self.size, Self.number(UInt32.self, in: bytes, at: 0) == UInt32(Self.bodySize),
             bytes[8] == 5, bytes[9] == 5 || bytes[9] == 6, bytes[Self.size - 1] == 0,
@@ -42,7 +43,7 @@ package struct PlainFrame {
         Value(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Value.self))
     }
 
-    /// `bytes` are `size` long.
+    /// Encodes the frame into `bytes`, which must be `size` bytes long.
     package func write(into bytes: UnsafeMutableRawBufferPointer) {
         func put(_ value: some FixedWidthInteger, at offset: Int) {
             bytes.storeBytes(of: value.littleEndian, toByteOffset: offset, as: type(of: value))
@@ -63,7 +64,7 @@ package struct PlainFrame {
     }
 }
 
-/// The short way of plain heartbeats, between the socket and the core.
+/// The fast path for heartbeats between the socket and the Raft core.
 extension Transport {
     struct Heard {
         var frame: PlainFrame
@@ -71,14 +72,15 @@ extension Transport {
         var at: Instant
     }
 
-    /// What came on that connection, if it is one plain frame. All else has been taken in as usual then, or is left to
-    /// `handle`.
+    /// Reads from a connection and returns the data if it is exactly one fast-path frame. Anything else is either
+    /// processed on the regular path or left for `handle`.
     func hear(_ token: UInt64, _ readiness: Readiness) -> Heard? {
         guard readiness == .read, let connection = connections[token], connection.phase == .open,
             case .accepted(let sender, .control) = connection.purpose
         else { return nil }
         let result = connection.read(using: scratch)
-        // Not before: a leader must not seem to have been heard earlier than it spoke.
+        // Read the clock after the socket. The recorded contact time must never be earlier than the time at which the
+        // leader sent the heartbeat.
         let now = Instant.now()
         guard case .open = result, connection.output.isEmpty, let frame = connection.parser.nextPlain() else {
             takeIn(result, on: connection, at: now)
@@ -89,10 +91,11 @@ extension Transport {
         return Heard(frame: frame, sender: sender, at: now)
     }
 
-    /// It means more than it seemed to: `takeEvents` has it.
+    /// Queues a heartbeat that the core could not handle on the fast path, so that `drainEvents` returns it as a
+    /// regular message.
     func leave(_ heard: Heard) { events.append(.message(heard.frame.message, from: heard.sender)) }
 
-    /// Sends it at once, or with the next `flush` when something waits before it.
+    /// Sends the frame immediately, or with the next `flush` if it has to be queued.
     func send(_ frame: PlainFrame, to peer: NodeID) {
         guard let token = links[peer]?.control.openToken, let connection = connections[token],
             connection.send(frame)
@@ -105,7 +108,8 @@ extension Transport {
 }
 
 extension Connection {
-    /// False when it has to be queued as usual; then nothing was sent.
+    /// Writes the frame directly to the socket. Returns false, having sent nothing, if the frame must go through the
+    /// send queue.
     fileprivate func send(_ frame: PlainFrame) -> Bool {
         guard !isSecured, output.isEmpty else { return false }
         return withUnsafeTemporaryAllocation(byteCount: PlainFrame.size, alignment: 8) { bytes in
@@ -113,7 +117,7 @@ extension Connection {
             let count = retryingOnInterrupt {
                 Glibc.send(descriptor, bytes.baseAddress!, bytes.count, Int32(MSG_NOSIGNAL))
             }
-            // What is wrong, `flush` finds out.
+            // Leave error handling to `flush`, which will run into the same error.
             guard count > 0 else { return false }
             if count < bytes.count { output.append(bytes[count...]) }
             return true

@@ -2,17 +2,17 @@ import Glibc
 import Posix
 import TLS
 
-/// The accepting end, and whatever arrives on any connection.
+/// The handshake of inbound connections, and the handling of frames received on any connection.
 extension Transport {
     func receive(on connection: Connection, at now: Instant) {
         takeIn(connection.read(using: scratch), on: connection, at: now)
     }
 
-    /// What a read has brought.
+    /// Processes the frames that a read has buffered, and then any close or error in `result`.
     func takeIn(_ result: Connection.ReadResult, on connection: Connection, at now: Instant) {
         if connection.phase == .securing { secured(connection, at: now) }
         if connection.isForgotten { return }
-        // TLS may have to say something by itself.
+        // TLS may have produced output of its own, such as handshake records or alerts.
         if !connection.output.isEmpty, !connection.awaitsRoom { unsent.append(connection) }
         let beginsAsTLS = connection.phase == .greeting && connection.parser.beginsAsTLS
         do throws(DecodingFault) {
@@ -32,7 +32,7 @@ extension Transport {
         }
     }
 
-    /// What the handshake brought; nothing while it goes on.
+    /// Flushes TLS handshake output, and moves on to the hello once the TLS handshake is complete.
     private func secured(_ connection: Connection, at now: Instant) {
         if connection.mayGreet {
             switch connection.purpose {
@@ -66,7 +66,7 @@ extension Transport {
         lose(connection, error.description, at: now)
     }
 
-    /// The connection is of no use any more; a dialled one is dialled again.
+    /// Closes a broken connection. An outbound one is redialed.
     func lose(_ connection: Connection, _ reason: String, at now: Instant) {
         guard connections[connection.token] != nil else { return }
         forget(connection.token)
@@ -82,13 +82,13 @@ extension Transport {
         case .unknown:
             limiter.warn("unknown \(connection.address.ip)", at: now, "raft: \(connection.address) refused: \(reason)")
         case .accepted:
-            // When it comes back it may have less.
+            // Persist what is known about the peer's log now, because the peer may come back with less data.
             if hasUnsavedMemory { events.append(.learnt(memory)) }
             hasUnsavedMemory = false
         }
     }
 
-    /// Says why to the log and to the other end, and closes.
+    /// Logs `reason`, sends it to the remote node if the connection is inbound, and closes the connection.
     func refuse(_ connection: Connection, _ reason: String, at now: Instant) {
         limiter.warn(
             "refuse \(connection.address.ip) \(reason)", at: now, "raft: \(connection.address) refused: \(reason)")
@@ -166,8 +166,8 @@ extension Transport {
         links[peer]?.heard(at: now)
     }
 
-    /// Whether the note was for this end of the connection, and not for the host. It comes before anything else, so nothing
-    /// is ever taken from a node whose data was set back.
+    /// Handles `payload` if it is a `StartHistoryMessage`, and returns false if it is meant for the host. That message
+    /// precedes all others, so nothing is ever accepted from a node whose data was rolled back.
     private func hears(_ note: [UInt8], from peer: NodeID, on connection: Connection, at now: Instant) -> Bool {
         do throws(DecodingFault) {
             guard let claim = try StartClaim(note) else { return false }
@@ -192,7 +192,8 @@ extension Transport {
         forget(connection.token)
     }
 
-    /// A node that joins belongs to the incarnation of the first one that greets it by its id, from then on.
+    /// Makes a joining node permanently adopt the cluster incarnation of the first peer whose hello addresses it by its
+    /// ID.
     private func adopt(_ life: ClusterTitle.Life) {
         guard local.cluster.life == .unknown, life != .unknown else { return }
         local.cluster.life = life

@@ -2,11 +2,11 @@ import CLinux
 import Glibc
 import Posix
 
-/// Turns names into addresses on a thread of its own, for that takes as long as a name server likes.
+/// Resolves peers' host names on a dedicated thread, because a lookup can block for a long time.
 package final class Resolver: Sendable {
     package struct Answer: Sendable {
         package var address: String
-        /// All that were found, in the order in which to try them (RFC 6724).
+        /// The resolved addresses in the order in which to try them (RFC 6724).
         package var found: [SocketAddress]
         package var problem = ""
 
@@ -17,7 +17,8 @@ package final class Resolver: Sendable {
         }
     }
 
-    /// The addresses of a host, the best first, or why there are none. It may take many seconds.
+    /// A function that returns the addresses of a host in order of preference, or the reason why there are none. It may
+    /// block for many seconds.
     package typealias LookUp = @Sendable (_ host: String) -> (found: [IPAddress], problem: String)
 
     private enum Request: Sendable {
@@ -28,7 +29,7 @@ package final class Resolver: Sendable {
     private static let capacity = 256
     private let requests: Mailbox<Request>
 
-    /// `deliver` is called on the resolver's thread.
+    /// Starts the resolver thread, on which `deliver` is called with each result.
     init(lookUp: @escaping LookUp, deliver: @escaping @Sendable (Answer) -> Void) throws(SystemError) {
         let requests = try Mailbox<Request>(capacity: Self.capacity)
         self.requests = requests
@@ -43,14 +44,14 @@ package final class Resolver: Sendable {
                 }
             }
         }
-        // A name server may keep it for many seconds.
+        // The thread is never joined, because a slow name server can block it for many seconds.
         thread.detach()
     }
 
-    /// Its thread is not waited for.
+    /// Asks the resolver thread to exit, without waiting for it.
     func stop() { requests.post(.stop) }
 
-    /// False when too many wait.
+    /// Queues a lookup of a `host:port` address. Returns false if the queue is full.
     func resolve(_ address: String) -> Bool { requests.post(.resolve(address)) }
 
     private static func answer(_ address: String, by lookUp: LookUp) -> Answer {
@@ -61,7 +62,7 @@ package final class Resolver: Sendable {
         return Answer(address: address, found: found.map { SocketAddress(ip: $0, port: port) }, problem: problem)
     }
 
-    /// What the C library finds, from whatever source the machine is set up for.
+    /// The default lookup function, which uses getaddrinfo(3) and therefore the machine's configured name sources.
     package static let system: LookUp = { host in
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

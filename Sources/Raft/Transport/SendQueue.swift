@@ -2,8 +2,8 @@ import CLinux
 import Glibc
 import Posix
 
-/// Bytes on their way into one socket. Bounded: what does not fit is dropped, for Raft sends again what still matters
-/// by then.
+/// A bounded buffer of outgoing bytes for one socket. Frames that do not fit are dropped, because Raft resends whatever
+/// still matters.
 struct SendQueue {
     private var bytes: [UInt8] = []
     private var start = 0
@@ -17,7 +17,7 @@ struct SendQueue {
 
     mutating func append(_ more: some Collection<UInt8>) { bytes.append(contentsOf: more) }
 
-    /// Sends what the socket takes now.
+    /// Writes as many queued bytes as the socket accepts without blocking.
     mutating func flush(into descriptor: Int32) throws(SystemError) {
         while start < bytes.count {
             let count = bytes.withUnsafeBytes { buffer in

@@ -1,9 +1,9 @@
 import Posix
 
-/// One poller for all who work on one thread.
+/// A reference-type wrapper that lets all components on one thread share a `Poller`.
 package final class SharedPoller {
     private let poller: Poller
-    /// Kept, so that waiting takes no memory.
+    /// The event buffer, which is reused so that waiting does not allocate.
     private var ready: [(token: UInt64, readiness: Readiness)] = []
 
     package init() throws(SystemError) { poller = try Poller() }
@@ -18,12 +18,12 @@ package final class SharedPoller {
 
     package func remove(_ target: Int32) { poller.remove(target) }
 
-    /// Waits for events, without end.
+    /// Waits for events without a timeout.
     package func wait() throws(SystemError) -> [(token: UInt64, readiness: Readiness)] {
         try events(timeoutMilliseconds: -1)
     }
 
-    /// The events there are now.
+    /// Returns the events that are ready now, without blocking.
     package func poll() throws(SystemError) -> [(token: UInt64, readiness: Readiness)] {
         try events(timeoutMilliseconds: 0)
     }

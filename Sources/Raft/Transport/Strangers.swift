@@ -1,18 +1,19 @@
 import Posix
 import TLS
 
-/// Those who have connected and not shown who they are. Whatever they ask for is done one step a turn, after all else:
-/// a handshake of TLS costs as much as hundreds of heartbeats, and anyone may ask for one.
+/// Connections whose remote end has not proved its identity yet. They get one handshake step per turn, after all other
+/// work, because a TLS handshake costs as much as hundreds of heartbeats and anyone can start one.
 extension Transport {
-    /// Places for strangers; known nodes have theirs beside these, two a node.
+    /// The maximum number of unauthenticated inbound connections. The two lanes of each authenticated peer do not count
+    /// toward it.
     static let strangerLimit = 128
-    /// Of those, what one address may have that is no node's.
+    /// The maximum number of unauthenticated connections from one IP address that is not a peer's.
     static let strangerShare = 32
-    /// New connections that one turn takes in.
     private static let acceptsPerTurn = 16
 
-    /// Takes in some who connected, and one step of one handshake: nodes that this one dialled come first, then those who
-    /// connect from a node's address, then whoever waited longest. What is left is ready again in the next turn.
+    /// Accepts new connections and performs one step of one handshake. Outbound connections have priority, followed by
+    /// those from a peer's address, and ties go to the one that has waited longest. The others are reported by the
+    /// poller again in the next turn.
     package func receiveStrangers(_ events: [(token: UInt64, readiness: Readiness)], at now: Instant) {
         var next: (event: (token: UInt64, readiness: Readiness), rank: (UInt64, UInt64))?
         for event in events {
@@ -75,7 +76,8 @@ extension Transport {
         }
     }
 
-    /// Whether there is a place for somebody at `address`: a node's address takes that of another one if need be.
+    /// Returns whether a new connection from `address` may be admitted. If all slots are taken, a connection from a
+    /// peer's address evicts the oldest one from an unknown address.
     private func makeRoom(for address: SocketAddress, at now: Instant) -> Bool {
         let strangers = connections.values.filter { $0.purpose == .unknown }
         guard isOfNode(address.ip) else {

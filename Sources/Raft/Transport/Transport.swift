@@ -3,11 +3,12 @@ import Glibc
 import Posix
 import TLS
 
-/// The connections between this node and its peers, on the consensus thread and in its poller.
+/// Manages the connections between this node and its peers. It runs on the consensus thread and uses that thread's
+/// poller.
 ///
-/// Each node dials every peer twice, once for the small messages that keep a leader in office and once for entries
-/// and snapshots, and accepts the same from every peer. Messages flow from the end that dialled. What can not be
-/// sent is dropped: Raft repeats what still matters.
+/// Each node dials every peer twice: a control lane for the small messages that maintain leadership, and a bulk lane
+/// for entries and snapshots. It accepts the same two lanes from every peer. Messages flow only from the dialing node.
+/// A message that cannot be sent is dropped, because Raft resends whatever still matters.
 package final class Transport {
     package struct Local: Sendable {
         package var cluster: ClusterTitle
@@ -27,15 +28,17 @@ package final class Transport {
         case message(Message, from: NodeID)
         case info([UInt8], from: NodeID)
         case note([UInt8], from: NodeID)
-        /// A connection that is not for consensus, see `VisitorGreeting`. The descriptor is the receiver's.
+        /// A connection that is meant for the host rather than for consensus (see `HostConnectionPreface`). The
+        /// receiver owns the descriptor.
         case visitor(Int32, word: UInt64)
-        /// Its connection was closed and a new one refused: nobody listens there any more.
+        /// The peer's connection closed and reconnecting failed with ECONNREFUSED, which proves that its process is
+        /// dead.
         case processGone(NodeID)
-        /// That node says that this one was removed from the cluster.
+        /// The given peer reports that this node was removed from the cluster.
         case removed(by: NodeID)
-        /// A peer was met for the first time: make the registry durable.
+        /// The registry has changed, for example on first contact with a peer, and must be persisted.
         case met(PeerRegistry)
-        /// Something was learnt of a peer's data: make it durable.
+        /// The record of the peers' starts and logs has changed and must be persisted.
         case learnt(PeerMemory)
     }
 
@@ -53,39 +56,41 @@ package final class Transport {
     var registry: PeerRegistry
     package internal(set) var memory: PeerMemory
     var hasUnsavedMemory = false
-    /// The last entry of the log here, of which peers are told when they are connected to.
+    /// The last index of the local log, which is sent to peers on each new outbound connection.
     package var lastEntry = LogIndex.zero
     var links: [NodeID: Link] = [:]
-    /// Connections to peers that were opened until now, of both lanes.
+    /// The total number of outbound connections opened so far, on both lanes.
     var openedCount: UInt64 = 0
-    /// Changes with each connection that is opened or ends.
+    /// A counter that increases whenever an outbound connection opens or any connection closes.
     var turnover: UInt64 { openedCount + endedCount }
     private var endedCount: UInt64 = 0
-    /// Former members, which are told so when they come back.
+    /// The removed members, which are notified of their removal when they reconnect.
     var removed: Set<NodeID> = []
     var connections: [UInt64: Connection] = [:]
     var events: [Event] = []
-    /// Those that were taken last, whose memory is used again.
+    /// The events that `drainEvents` returned last. The array is retained so that its storage can be reused.
     private var taken: [Event] = []
     var limiter = LogLimiter()
     let resolve: (String) -> Bool
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 << 10, alignment: 16)
     private var nextToken: UInt64
     private var info: [UInt8] = []
-    /// Some link may owe it.
+    /// Whether any peer may still be waiting for the newest published info.
     var owesInfo = false
-    /// Have got something to send since the last `flush`, those left out that wait for room.
+    /// The connections that have queued output since the last `flush`, except those that are waiting to become
+    /// writable.
     var unsent: [Connection] = []
-    /// Has been read by `hear`, which `handle` need not repeat.
+    /// The token of a connection that `receiveFastPathFrame` has already read, so that `handle` skips its event.
     var lastRead: UInt64?
-    /// Set while the process or the system is out of descriptors.
+    /// The time at which to resume accepting connections after a failure, such as running out of descriptors.
     var acceptsAgainAt: Instant?
-    /// Counts the handshakes' steps, so that those who waited longest come first.
+    /// Counts the handshake steps of unauthenticated connections, so that the least recently served one goes first.
     var stepsOfStrangers: UInt64 = 0
 
-    /// `firstToken` and all above are this transport's in the poller. `resolve` starts the resolution of an address;
-    /// the answer comes back through `resolved`. With a certificate, all connections are secured by TLS, and only
-    /// nodes are let in whose certificate names them.
+    /// - Parameter certificate: If set, all connections use TLS, and a peer is accepted only if its certificate names
+    ///   it.
+    /// - Parameter firstToken: The lowest poller token that the transport uses. It also owns all higher ones.
+    /// - Parameter resolve: Starts the lookup of an address. The result must be passed to `resolved`.
     package init(
         local: Local, certificate: NodeCertificate? = nil, listener: consuming FileDescriptor, registry: PeerRegistry,
         memory: PeerMemory = PeerMemory(), poller: SharedPoller, firstToken: UInt64, resolve: @escaping (String) -> Bool
@@ -104,7 +109,7 @@ package final class Transport {
 
     deinit { scratch.deallocate() }
 
-    /// Replaces the address book. Connections to peers whose address stays the same are kept.
+    /// Replaces the list of peer addresses. Connections to peers whose address is unchanged stay open.
     package func connect(to peers: [PeerAddress], removed: Set<NodeID> = []) {
         self.removed = removed
         let wanted = Dictionary(peers.filter { $0.id != local.id }.map { ($0.id, $0.address) }) { first, _ in first }
@@ -115,19 +120,21 @@ package final class Transport {
         for (id, address) in wanted where links[id] == nil { links[id] = Link(address: address) }
     }
 
-    /// Queues a message, which `flush` sends. False when it is certain not to be sent.
+    /// Queues a Raft message for the next `flush`. Returns false if it was dropped and will certainly not be sent.
     @discardableResult
     package func send(_ message: Message, to peer: NodeID) -> Bool {
         send(.message(message), to: peer, on: message.lane)
     }
 
-    /// Queues `note` for the host of `peer`, behind what waits there already. False when it is certain not to be sent.
+    /// Queues a message for the host of `peer` on the bulk lane. Returns false if it was dropped and will certainly not
+    /// be sent.
     @discardableResult
     package func send(note: [UInt8], to peer: NodeID) -> Bool {
         fits(note, FrameBody.noteLimit) && send(.note(note), to: peer, on: .bulk)
     }
 
-    /// A peer would close the connection on a larger one.
+    /// Checks a payload against its size limit and logs an error if it is too large, because the peer would close the
+    /// connection.
     private func fits(_ bytes: [UInt8], _ limit: Int) -> Bool {
         if bytes.count > limit {
             Log.error("raft: not sending a message of \(bytes.count) bytes; the limit is \(limit)")
@@ -145,7 +152,7 @@ package final class Transport {
         return false
     }
 
-    /// Every peer gets this next, and only this when several come before it could be sent.
+    /// Schedules `info` to be sent to every peer. It replaces any earlier value that has not been sent yet.
     package func publish(info: [UInt8]) {
         guard fits(info, FrameBody.infoLimit) else { return }
         self.info = info
@@ -153,7 +160,8 @@ package final class Transport {
         owesInfo = true
     }
 
-    /// Sends what is queued as far as the sockets take it, control lanes first. The rest goes when there is room.
+    /// Writes as much queued output as the sockets accept, control lanes first. The rest is sent when they become
+    /// writable.
     package func flush(at now: Instant) {
         if owesInfo { queueInfo() }
         if unsent.isEmpty { return }
@@ -191,7 +199,7 @@ package final class Transport {
 
     private static let arrival: Readiness = [.read, .peerClosed, .hangUp, .error]
 
-    /// Handles one event of the poller; those of strangers belong to `receiveStrangers`.
+    /// Handles one poller event. Events of unauthenticated connections must go through `serveUnauthenticated`.
     package func handle(token: UInt64, readiness: Readiness, at now: Instant) {
         if token == lastRead {
             lastRead = nil
@@ -205,12 +213,12 @@ package final class Transport {
         if readiness.contains(.write) { flush(connection, at: now) }
     }
 
-    /// When in a turn the events of a connection are handled.
+    /// The phase of a turn in which a connection's events are handled.
     package enum Order: Equatable, Sendable {
         case control
-        /// When all control lanes have been read.
+        /// Bulk lanes are handled after all control lanes have been read.
         case bulk
-        /// When all else of the turn is done (`receiveStrangers`).
+        /// Unauthenticated connections are handled at the very end of the turn, by `serveUnauthenticated`.
         case stranger
     }
 
@@ -245,7 +253,8 @@ package final class Transport {
         }
     }
 
-    /// That peer's log is durable through `index`, all of it committed. Written down when the peer is lost.
+    /// Records that the log of `peer` is durable and committed up to `index`. The record is persisted when a connection
+    /// from a peer is lost.
     package func note(_ peer: NodeID, holds index: LogIndex) {
         if memory.note(peer, holds: index) { hasUnsavedMemory = true }
     }
@@ -264,9 +273,9 @@ package final class Transport {
         package var isConnected: Bool
         package var lastReceived: Instant?
         package var framesDropped: UInt64
-        /// Why one of the two does not let the other in; nil where both do.
+        /// The reason why this node refuses the peer or the peer refuses this node, or nil if neither does.
         package var refusal: String?
-        /// Small messages arrive there, and large ones do not.
+        /// Whether small packets reach the peer but large ones do not, which suggests an MTU problem.
         package var losesLargePackets: Bool
     }
 
@@ -286,7 +295,7 @@ package final class Transport {
         return nextToken
     }
 
-    /// Takes a connection out without any consequence.
+    /// Unregisters a connection without logging or scheduling a redial.
     func forget(_ token: UInt64) {
         guard let connection = connections.removeValue(forKey: token) else { return }
         poller.remove(connection.descriptor)

@@ -1,15 +1,16 @@
 import Glibc
 import Posix
 
-/// What begins a connection to a node's port that is not for consensus. Its host gets the connection, and the word.
+/// The first 16 bytes of a connection to the Raft port that is meant for the host rather than for consensus, such as a
+/// peer cache fetch. The host receives the connection and the 64-bit tag from the preface.
 package enum VisitorGreeting {
-    /// Neither TLS nor a frame begins like this.
+    /// The preface's first eight bytes. Neither a TLS record nor a Raft frame starts with them.
     private static let mark = Array("gwnode>1".utf8)
     package static let byteCount = 16
 
     package static func bytes(_ word: UInt64) -> [UInt8] { mark + withUnsafeBytes(of: word.bigEndian) { Array($0) } }
 
-    /// Nil for anything else.
+    /// Returns the tag of a preface, or nil if `bytes` is not a preface.
     package static func word(in bytes: [UInt8]) -> UInt64? {
         guard bytes.count == byteCount, bytes.starts(with: mark) else { return nil }
         return bytes[mark.count...].reduce(0) { $0 << 8 | UInt64($1) }
@@ -17,7 +18,8 @@ package enum VisitorGreeting {
 }
 
 extension Transport {
-    /// Lets go of a stranger's connection that is not for consensus. What follows its greeting stays in the socket.
+    /// Hands an unauthenticated connection to the host if it starts with a `HostConnectionPreface`, and returns whether
+    /// it did. Data after the preface stays in the socket.
     func passOn(_ connection: Connection) -> Bool {
         guard connection.purpose == .unknown, !connection.isLookedAt else { return false }
         connection.isLookedAt = true

@@ -1,14 +1,13 @@
 import COpenSSL
 
-/// The rules by which connections to servers are secured, as OpenSSL has them. Immutable.
+/// An immutable OpenSSL context for outbound TLS connections, with its trusted CAs and client certificate.
 package final class TLSClient: @unchecked Sendable {
     private let raw: OpaquePointer
     private let name: String?
-    /// Of the authorities in a file of their own, and of the certificate that is shown to servers.
+    /// The expiry times of the configured CA file and of the client certificate.
     package let ends: [CertificateEnd]
     private let secret: InstalledSecret?
 
-    /// Reads and checks the files.
     package init(_ settings: TLSClientSettings) throws(TLSFailure) {
         guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
         do throws(TLSFailure) { ends = try Self.prepare(raw, settings) } catch {
@@ -20,11 +19,11 @@ package final class TLSClient: @unchecked Sendable {
         secret = nil
     }
 
-    /// For servers that know the secret, and no others.
+    /// Creates a client context that accepts only servers that know the pre-shared key.
     package init(_ secret: SharedSecret) throws(TLSFailure) {
         guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
         gw_prepare_client(raw)
-        // Whoever shows a certificate instead is believed by nobody.
+        // No CA is trusted, so a server that presents a certificate instead of the pre-shared key fails verification.
         SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, nil)
         do throws(TLSFailure) { self.secret = try InstalledSecret(secret, in: raw) } catch {
             SSL_CTX_free(raw)
@@ -35,7 +34,7 @@ package final class TLSClient: @unchecked Sendable {
         ends = []
     }
 
-    /// The same rules and files for servers of one name.
+    /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
     package init(_ client: TLSClient, naming name: String) {
         SSL_CTX_up_ref(client.raw)
         raw = client.raw
@@ -72,7 +71,8 @@ package final class TLSClient: @unchecked Sendable {
         return ends + [CertificateEnd(file: pair.certificate, seconds: credentials.chain[0].expirySeconds)]
     }
 
-    /// A connection's end that dials. `address` is the server's, numeric and without a port. Nil when memory is short.
+    /// Creates an `SSL` object in client mode. `address` is the server's numeric IP address without a port. Returns nil
+    /// if OpenSSL runs out of memory.
     func makeConnection(address: String, bio: OpaquePointer) -> OpaquePointer? {
         guard let ssl = gw_wire_connection(raw, bio) else { return nil }
         SSL_set_connect_state(ssl)
@@ -88,7 +88,7 @@ package final class TLSClient: @unchecked Sendable {
     }
 }
 
-/// One is equal only to itself: files that were read anew make another.
+/// Client contexts compare by identity, so reloading the same files yields a different context.
 extension TLSClient: Hashable {
     package static func == (one: TLSClient, other: TLSClient) -> Bool { one === other }
 

@@ -1,6 +1,6 @@
 import COpenSSL
 
-/// What a server gave to be resumed later.
+/// A TLS session (`SSL_SESSION`) that a client saves in order to resume it on a later connection.
 package final class TLSClientSession: @unchecked Sendable {
     let raw: OpaquePointer
 

@@ -1,12 +1,14 @@
-/// How connections to servers are secured. Files are named, and read on each node.
+/// The settings for outbound TLS connections. They hold only file paths; each node reads the files itself.
 package struct TLSClientSettings: Hashable, Sendable {
-    /// Who signs the servers' certificates, in PEM; nil: the authorities that the system believes.
+    /// The path of the PEM file with the trusted CAs, or nil to use the system's trust store.
     package var authority: String?
-    /// The name that is asked for and that the certificate must have; nil: the server's address.
+    /// The name that is sent as SNI and that the server's certificate must match. If nil, the certificate must match
+    /// the server's IP address.
     package var serverName: String?
-    /// False: any certificate is taken, which protects from listeners but not from impostors.
+    /// If false, any server certificate is accepted, which protects against eavesdropping but not against
+    /// impersonation.
     package var isVerified: Bool
-    /// What this side shows when it is asked.
+    /// The client certificate to present if the server requests one.
     package var certificate: TLSServerSettings.KeyPair?
     package var minimumVersion: TLSServerSettings.MinimumVersion
 
@@ -21,14 +23,12 @@ package struct TLSClientSettings: Hashable, Sendable {
         self.minimumVersion = minimumVersion
     }
 
-    /// The same for a server of this name, if they have no name for all servers.
     package func naming(_ name: String?) -> TLSClientSettings {
         var settings = self
         settings.serverName = serverName ?? name
         return settings
     }
 
-    /// All files that they name.
     package var paths: [String] {
         (authority.map { [$0] } ?? []) + (certificate.map { [$0.certificate, $0.key] } ?? [])
     }

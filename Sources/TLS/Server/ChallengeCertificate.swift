@@ -1,11 +1,12 @@
 import COpenSSL
 import Posix
 
-/// What an authority asks a server for in a handshake of its own, to see that it is the one of a name (RFC 8737).
+/// The self-signed certificate that proves control of a domain in an ACME tls-alpn-01 challenge (RFC 8737).
 package final class ChallengeCertificate: @unchecked Sendable {
     let credentials: Credentials
 
-    /// - Parameter authorization: what the authority wants to see the digest of.
+    /// Creates the challenge certificate for the domain `name`. It contains the SHA-256 digest of the ACME key
+    /// authorization.
     package init(name: String, authorization: String) throws(TLSFailure) {
         let key = try PrivateKey.make()
         let draft = try CertificateAuthority.Draft(subject: "ACME challenge", publicKey: key, start: 0, days: 1)
@@ -14,24 +15,25 @@ package final class ChallengeCertificate: @unchecked Sendable {
             issuer: draft.certificate,
             [
                 (NID_subject_alt_name, "DNS:\(name)"),
-                // An octet string of 32 bytes.
+                // The prefix 0420 is the DER header of a 32-byte OCTET STRING.
                 (Self.identifier, "critical,DER:0420" + digest.joined()),
             ])
         try draft.sign(issuer: draft.certificate, key)
         credentials = Credentials(chain: [draft.certificate], key: key)
     }
 
-    /// `acmeIdentifier`, which OpenSSL does not know.
+    /// The NID of the `acmeIdentifier` extension, which is registered here because OpenSSL does not know it.
     private static let identifier: Int32 = {
         let number = "1.3.6.1.5.5.7.1.31"
         let known = OBJ_txt2nid(number)
         return known == NID_undef ? OBJ_create(number, "acmeIdentifier", "ACME identifier") : known
     }()
 
-    /// As a client offers it that wants nothing else: names with their length in front, and the length of all.
+    /// The ALPN extension of a client that offers only `acme-tls/1`: the list's length, the name's length, then the
+    /// name.
     private static let offer: [UInt8] = [0, 11, 10] + Array("acme-tls/1".utf8)
 
-    /// Whether the client whose greeting is being read asks for this one.
+    /// Returns whether the ClientHello that is being processed requests the challenge certificate.
     static func isWanted(by ssl: OpaquePointer) -> Bool {
         var start: UnsafePointer<UInt8>?
         var count = 0
@@ -40,7 +42,7 @@ package final class ChallengeCertificate: @unchecked Sendable {
         return UnsafeBufferPointer(start: start, count: count).elementsEqual(offer)
     }
 
-    /// Agrees on the one protocol that was offered.
+    /// The ALPN callback for challenge handshakes. It selects the only protocol that the client offered.
     static let chooseProtocol: SSL_CTX_alpn_select_cb_func = { _, chosen, chosenCount, offered, _, _ in
         guard let chosen, let chosenCount, let offered else { return SSL_TLSEXT_ERR_NOACK }
         chosen.pointee = offered + 1

@@ -1,13 +1,11 @@
 import COpenSSL
 
-/// Those whose clients are believed, as their file was when it was read. Immutable.
+/// An immutable snapshot of the CA file against which client certificates are verified.
 package final class ClientAuthorities: @unchecked Sendable {
     let certificates: [Certificate]
-    /// Differs when they do.
     let digest: [UInt8]
     package let end: CertificateEnd
 
-    /// Reads the file.
     package init(_ path: String) throws(TLSFailure) {
         certificates = try PEMFile.certificates(path)
         end = CertificateEnd(file: path, ofLast: certificates)

@@ -1,14 +1,13 @@
 import COpenSSL
 
-/// A certificate of listeners with all that belongs to it, as it was when it was read. Immutable.
+/// An immutable snapshot of a listener's certificate chain and private key.
 package final class ServerCertificate: @unchecked Sendable {
-    /// Nil: the cluster got it by itself.
+    /// The files that the certificate was loaded from, or nil if the cluster obtained it through ACME.
     package let files: TLSServerSettings.KeyPair?
     package let end: CertificateEnd
     let credentials: Credentials
     package let names: [String]
 
-    /// Reads and checks the files.
     package convenience init(_ files: TLSServerSettings.KeyPair) throws(TLSFailure) {
         let credentials = try Credentials(files)
         do throws(TLSFailure) { try self.init(credentials, files, name: files.certificate) } catch {
@@ -16,7 +15,8 @@ package final class ServerCertificate: @unchecked Sendable {
         }
     }
 
-    /// One that is in no file. `chain` is in PEM and begins with the certificate itself; `name` is for people.
+    /// Creates a server certificate from memory. `chain` is in PEM and starts with the leaf. `name` replaces the file
+    /// name in messages.
     package convenience init(chain: [UInt8], key: PrivateKey, name: String) throws(TLSFailure) {
         try self.init(Credentials(chain: try Certificate.readAll(chain), key: key), nil, name: name)
     }
@@ -33,9 +33,9 @@ package final class ServerCertificate: @unchecked Sendable {
         try credentials.install(in: context)
     }
 
-    /// Seconds since 1970 from which on it is valid.
+    /// The time at which the certificate becomes valid, in seconds since the Unix epoch.
     package var startSeconds: Int { credentials.chain[0].startSeconds }
 
-    /// What is allowed and probably not meant; nil when there is nothing.
+    /// A warning about a chain that is usable but out of order, or nil.
     package var advice: String? { credentials.disorder.map { "\(end.file): \($0)" } }
 }

@@ -1,12 +1,12 @@
-/// Which certificate answers for which name of a client (RFC 6066, section 3; RFC 6125, section 6.4.3).
+/// Selects a certificate by the server name that a client sends as SNI (RFC 6066, section 3; RFC 6125, section 6.4.3).
 package struct ServerNames: Sendable {
     private var exact: [String: Int] = [:]
-    /// By what follows `*.`.
+    /// The certificate indices of wildcard names, keyed by the part after `*.`.
     private var wildcards: [String: Int] = [:]
 
     package init() {}
 
-    /// Names of the certificate at `index`; one that an earlier certificate has stays with that.
+    /// Registers the names of the certificate at `index`. If several certificates have a name, the first one wins.
     package mutating func add(_ names: [String], index: Int) {
         for name in names.map({ $0.lowercased() }) {
             if name.hasPrefix("*.") {
@@ -18,7 +18,8 @@ package struct ServerNames: Sendable {
         }
     }
 
-    /// The certificate for a name: an exact one before a wildcard, whose star stands for one label.
+    /// Returns the index of the certificate for a server name. An exact match wins over a wildcard, which matches
+    /// exactly one label.
     package func certificate(for name: String) -> Int? {
         var name = name.lowercased()
         if name.hasSuffix(".") { name.removeLast() }

@@ -1,12 +1,12 @@
 import COpenSSL
 
-/// Until when a client may resume a session: what was found out about it when it shook hands in full is taken as true until
-/// then. It stands in the session's tickets, and stays the same however often the session is resumed.
+/// Limits how long a TLS session can be resumed, because resumption does not verify the client again. The expiry time
+/// is stored in the session's tickets, and resuming does not extend it.
 enum SessionEnd {
-    /// Seconds after which a client has to shake hands in full again.
+    /// The time after which a client must perform a full handshake again.
     static let longest = 86_400
 
-    /// OpenSSL makes a ticket, see SSL_CTX_set_session_ticket_cb(3).
+    /// Stores the session's expiry time when OpenSSL generates a ticket. See SSL_CTX_set_session_ticket_cb(3).
     static let note: SSL_CTX_generate_session_ticket_fn = { ssl, keys in
         guard let ssl, let keys else { return 0 }
         if SSL_session_reused(ssl) == 1 { return 1 }
@@ -21,7 +21,8 @@ enum SessionEnd {
         }
     }
 
-    /// OpenSSL has opened a ticket, or could not.
+    /// Called after OpenSSL has tried to decrypt a ticket. Forces a full handshake if the ticket is invalid or has
+    /// expired.
     static let check: SSL_CTX_decrypt_session_ticket_fn = { _, session, _, _, status, keys in
         guard status == SSL_TICKET_SUCCESS || status == SSL_TICKET_SUCCESS_RENEW, let session, let keys,
             let end = end(of: session), Unmanaged<TicketKeys>.fromOpaque(keys).takeUnretainedValue().now() < end

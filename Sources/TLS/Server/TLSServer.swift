@@ -1,27 +1,30 @@
 import COpenSSL
 import Posix
 
-/// The certificates and rules of one listener, as OpenSSL has them. Immutable: a renewed certificate makes a new one,
-/// and connections go on with that which they began with.
+/// The OpenSSL contexts of one TLS listener. Immutable: renewing a certificate creates a new instance, and open
+/// connections keep the one that they started with.
 package final class TLSServer: @unchecked Sendable {
-    /// One for each certificate; without any, one that nobody gets further with.
+    /// One `SSL_CTX` per certificate, or a single one that rejects all handshakes if there is no certificate. The ACME
+    /// challenge context, if any, comes last.
     private let contexts: [OpaquePointer]
     private let challenge: OpaquePointer?
     private let names: ServerNames
     private let refusesUnknown: Bool
     package let speaksHTTP2: Bool
-    /// Used by OpenSSL's callbacks for as long as a context lives.
+    /// Retained here because OpenSSL's ticket callbacks use the keys for as long as the contexts live.
     private let tickets: TicketKeys
     private let secret: InstalledSecret?
 
-    /// What connections begin with, before the client has named a server.
+    /// The `SSL_CTX` that a connection starts with, before SNI selects another.
     var initial: OpaquePointer { contexts[0] }
 
+    /// Creates the TLS contexts of a listener.
+    ///
     /// - Parameters:
-    ///   - certificates: the first is that of names which none has. Without any, handshakes are refused.
-    ///   - clients: whose clients are believed; none where the settings ask for no certificates of clients.
-    ///   - name: the listener's.
-    ///   - challenge: for an authority that asks for it.
+    ///   - certificates: The first is the default for unknown names. If empty, all handshakes fail.
+    ///   - clientCAs: The CAs for client certificates, or nil if the settings request none.
+    ///   - name: The listener's name.
+    ///   - challenge: The certificate to present to an ACME server that validates a challenge.
     package init(
         _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clients: ClientAuthorities?, name: String,
         tickets: TicketKeys, challenge: ChallengeCertificate? = nil
@@ -68,7 +71,7 @@ package final class TLSServer: @unchecked Sendable {
         SSL_CTX_set_client_hello_cb(initial, Self.lookForChallenge, own)
     }
 
-    /// Lets in whoever knows the secret, and nobody else.
+    /// Creates a server context that accepts only clients that know the pre-shared key.
     package init(_ secret: SharedSecret) throws(TLSFailure) {
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
         gw_prepare_server(context)
@@ -87,8 +90,8 @@ package final class TLSServer: @unchecked Sendable {
 
     deinit { for context in contexts { SSL_CTX_free(context) } }
 
-    /// What a ticket has to come from to be good here: all by which a client was let in, for tickets of all listeners are
-    /// encrypted with the same keys. OpenSSL compares it.
+    /// Returns a digest of all settings that decide whether a client is admitted. All listeners share the ticket keys,
+    /// so OpenSSL compares this value to reject tickets that were issued under other settings.
     private static func identity(
         _ settings: TLSServerSettings, _ clients: ClientAuthorities?, name: String
     ) -> [UInt8] {
@@ -96,14 +99,14 @@ package final class TLSServer: @unchecked Sendable {
         return SHA256.digest(of: Array("\(name)\n\(mode)\n".utf8) + (clients?.digest ?? []))
     }
 
-    /// Whether a request for that host may come over a connection that was made for another one: it has to be one for which a
-    /// handshake would not have been refused.
+    /// Returns whether a request for `host` may use a connection that was opened with a different SNI name. It may
+    /// unless a handshake for `host` would have been rejected.
     package func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
         !refusesUnknown || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
     }
 
-    /// Whether the handshake was an authority's, which asks for no certificate. The protocol that was agreed on does
-    /// not tell: a client that is asked to greet again can offer another one.
+    /// Returns whether the handshake was an ACME validation, which skips client authentication. The negotiated ALPN
+    /// protocol is not a reliable sign, because a client can offer a different one after a HelloRetryRequest.
     package func showedChallenge(to link: TLSLink) -> Bool {
         guard let challenge else { return false }
         return SSL_get_SSL_CTX(link.ssl) == challenge
@@ -123,22 +126,25 @@ package final class TLSServer: @unchecked Sendable {
         throw .noted("cannot set the ciphers")
     }
 
-    /// Those of Mozilla's profile but for DHE, which needs parameters and costs a server far more than a client.
+    /// The ciphers of Mozilla's intermediate profile, except DHE, which needs parameters and costs the server far more
+    /// than the client.
     private static let intermediateCiphers =
         "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
         + "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"
     private static let modernCiphers = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
     private static let classicalGroups = "X25519:P-256:P-384"
 
-    /// Prefers post-quantum key exchange, even if the client has to send a second key share for it. The library that is loaded
-    /// decides, not the one of the build: OpenSSL before 3.5 rejects the first list.
+    /// Prefers post-quantum key exchange, even if the client has to send a second key share for it. Support is detected
+    /// at run time, because the loaded OpenSSL may differ from the build's: versions before 3.5 reject the post-quantum
+    /// group list.
     private static func setGroups(of context: OpaquePointer) -> Bool {
         if gw_set_groups(context, "X25519MLKEM768/" + classicalGroups) == 1 { return true }
         ERR_clear_error()
         return gw_set_groups(context, classicalGroups) == 1
     }
 
-    /// Comes before all else that a greeting leads to.
+    /// Switches to the ACME challenge context if the client requests it. OpenSSL runs this before all other handshake
+    /// callbacks.
     private static let lookForChallenge: SSL_client_hello_cb_fn = { ssl, _, argument in
         guard let ssl, let argument, ChallengeCertificate.isWanted(by: ssl) else { return SSL_CLIENT_HELLO_SUCCESS }
         SSL_set_SSL_CTX(ssl, Unmanaged<TLSServer>.fromOpaque(argument).takeUnretainedValue().challenge)
@@ -159,8 +165,8 @@ package final class TLSServer: @unchecked Sendable {
         return SSL_TLSEXT_ERR_ALERT_FATAL
     }
 
-    /// HTTP/2 where it is offered and served, or else HTTP/1.1; a client that offers only other protocols is refused (RFC 7301,
-    /// section 3.2).
+    /// The ALPN callback. It selects HTTP/2 if both sides support it, otherwise HTTP/1.1, and rejects a client that
+    /// offers only other protocols (RFC 7301, section 3.2).
     private static let chooseProtocol: SSL_CTX_alpn_select_cb_func = {
         _, chosen, chosenCount, offered, count, argument in
         guard let offered, let chosen, let chosenCount, let argument else { return SSL_TLSEXT_ERR_NOACK }
@@ -175,7 +181,7 @@ package final class TLSServer: @unchecked Sendable {
         return isChosen ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
     }
 
-    /// Where a name stands in a list of names that each have their length in front.
+    /// Returns the offset of `name` in an ALPN list of length-prefixed names.
     private static func find(_ name: StaticString, in list: UnsafeBufferPointer<UInt8>) -> Int? {
         let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         var position = 0

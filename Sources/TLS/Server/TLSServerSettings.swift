@@ -1,12 +1,11 @@
 import COpenSSL
 
-/// How a listener secures its clients' connections. Files are named, and read on each node.
+/// The TLS settings of a listener. They hold only file paths; each node reads the files itself.
 package struct TLSServerSettings: Equatable, Sendable {
     package enum MinimumVersion: String, CaseIterable, Sendable {
         case tls12 = "1.2"
         case tls13 = "1.3"
 
-        /// As OpenSSL counts.
         var number: Int32 {
             switch self {
             case .tls12: TLS1_2_VERSION
@@ -15,21 +14,21 @@ package struct TLSServerSettings: Equatable, Sendable {
         }
     }
 
-    /// Mozilla's "Server Side TLS", https://wiki.mozilla.org/Security/Server_Side_TLS.
+    /// The cipher profiles of Mozilla's "Server Side TLS", https://wiki.mozilla.org/Security/Server_Side_TLS.
     package enum Profile: String, CaseIterable, Sendable {
         case intermediate
-        /// TLS 1.3 alone.
+        /// Allows only TLS 1.3.
         case modern
     }
 
     package enum UnknownName: String, CaseIterable, Sendable {
-        /// The first certificate is shown.
+        /// Presents the first certificate if none matches the client's SNI name.
         case firstCertificate = "default"
-        /// The handshake ends with the alert unrecognized_name; a client that names none is refused too.
+        /// Aborts the handshake with an unrecognized_name alert if no certificate matches or the client sends no SNI.
         case refuse
     }
 
-    /// A certificate, with those between it and its authority's, and its key, in PEM.
+    /// The paths of a PEM certificate chain and its private key.
     package struct KeyPair: Hashable, Sendable {
         package var certificate: String
         package var key: String
@@ -46,7 +45,7 @@ package struct TLSServerSettings: Equatable, Sendable {
             case required
         }
 
-        /// Certificates of those that sign clients' ones, in PEM.
+        /// The path of the PEM file with the CAs that issue client certificates.
         package var authority: String
         package var mode: Mode
 
@@ -56,15 +55,13 @@ package struct TLSServerSettings: Equatable, Sendable {
         }
     }
 
-    /// At least one.
+    /// The listener's certificates, of which there is at least one.
     package var certificates: [KeyPair]
     package var minimumVersion: MinimumVersion
     package var profile: Profile
     package var unknownName: UnknownName
     package var clientCertificates: ClientCertificates?
-    /// Whether clients may resume their sessions by tickets.
     package var givesTickets: Bool
-    /// Whether clients may choose HTTP/2.
     package var speaksHTTP2: Bool
 
     package init(
@@ -81,7 +78,6 @@ package struct TLSServerSettings: Equatable, Sendable {
         self.speaksHTTP2 = speaksHTTP2
     }
 
-    /// All files that they name.
     package var paths: [String] {
         certificates.flatMap { [$0.certificate, $0.key] } + (clientCertificates.map { [$0.authority] } ?? [])
     }

@@ -3,16 +3,15 @@ import Glibc
 import Posix
 import Synchronization
 
-/// A key that session tickets are encrypted with (RFC 5077, section 4).
+/// A key that encrypts TLS session tickets (RFC 5077, section 4).
 package struct TicketKey: Equatable, Sendable {
     package static let byteCount = 80
     fileprivate static let nameBytes = 16
     private static let cipherBytes = 32
 
-    /// Name, key of AES-256 and key of HMAC-SHA-256.
+    /// The key name, the AES-256 key and the HMAC-SHA-256 key, concatenated.
     package let bytes: [UInt8]
 
-    /// Nil unless there are `byteCount`.
     package init?(bytes: [UInt8]) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = bytes
@@ -41,29 +40,30 @@ package struct TicketKey: Equatable, Sendable {
     }
 }
 
-/// The keys of a node's tickets, shared by its threads: the newest encrypts, all decrypt.
+/// A node's session ticket keys, shared by all threads. The newest key encrypts; all keys decrypt.
 package final class TicketKeys: Sendable {
     private let keys: Mutex<[TicketKey]>
-    /// Seconds since 1970.
+    /// Returns the current time in seconds since the Unix epoch.
     let now: @Sendable () -> Int
 
-    // They live as long as the process.
+    // The cipher and the ex_data index are never freed; they live as long as the process.
     private nonisolated(unsafe) static let algorithm = EVP_CIPHER_fetch(nil, "AES-256-CBC", nil)
     private static let place = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL_CTX, 0, nil, nil, nil, nil)
 
-    /// Begins with a key of this process alone, until the cluster's are known.
+    /// Starts with a random process-local key, which is used until the cluster's replicated keys are known.
     package init(now: @escaping @Sendable () -> Int = { time(nil) }) {
         keys = Mutex([.random()])
         self.now = now
     }
 
-    /// The newest first; at least one.
+    /// Replaces the ticket keys. `keys` must not be empty and must start with the newest key.
     package func set(_ keys: [TicketKey]) {
         precondition(!keys.isEmpty, "tickets need a key")
         self.keys.withLock { $0 = keys }
     }
 
-    /// The caller keeps the keys for as long as the context.
+    /// Installs the ticket callbacks on an `SSL_CTX`. The caller must keep the key ring alive for as long as the
+    /// context.
     func attach(to context: OpaquePointer) {
         SSL_CTX_set_ex_data(context, Self.place, Unmanaged.passUnretained(self).toOpaque())
         SSL_CTX_set_tlsext_ticket_key_evp_cb(context, Self.prepare)
@@ -71,7 +71,6 @@ package final class TicketKeys: Sendable {
             context, SessionEnd.note, SessionEnd.check, Unmanaged.passUnretained(self).toOpaque())
     }
 
-    /// Where a ticket is made: the newest key.
     private var newest: TicketKey { keys.withLock { $0[0] } }
 
     private func find(_ name: UnsafeBufferPointer<UInt8>) -> (key: TicketKey, isNewest: Bool)? {
@@ -80,7 +79,8 @@ package final class TicketKeys: Sendable {
         }
     }
 
-    /// OpenSSL's question for a key, see SSL_CTX_set_tlsext_ticket_key_evp_cb(3): 0 for none, 2 to renew the ticket.
+    /// Supplies a ticket key to OpenSSL; see SSL_CTX_set_tlsext_ticket_key_evp_cb(3). Returns 0 if the key is unknown
+    /// and 2 if the ticket should be renewed.
     private static let prepare:
         @convention(c) (
             OpaquePointer?, UnsafeMutablePointer<UInt8>?, UnsafeMutablePointer<UInt8>?, OpaquePointer?, OpaquePointer?,
@@ -98,7 +98,7 @@ package final class TicketKeys: Sendable {
             }
             guard let found = keys.find(UnsafeBufferPointer(start: name, count: TicketKey.nameBytes)) else { return 0 }
             guard found.key.prepare(cipher, mac, algorithm, iv: iv, encrypts: false) else { return -1 }
-            // In TLS 1.3 a ticket is best used once (RFC 8446, appendix C.4), so that the client gets another.
+            // TLS 1.3 tickets should be used only once (RFC 8446, appendix C.4), so always issue a new one there.
             return found.isNewest && SSL_version(ssl) < TLS1_3_VERSION ? 1 : 2
         }
 }

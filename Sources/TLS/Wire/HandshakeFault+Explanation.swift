@@ -1,8 +1,8 @@
 import COpenSSL
 
 extension HandshakeFault {
-    /// For the log, in words in which `it` is the client. To be asked before anything else is done on this thread: OpenSSL
-    /// has noted more than the kind.
+    /// Describes the failure for the log, where "it" means the client. The details come from OpenSSL's error queue, so
+    /// call this before any other OpenSSL call on the thread.
     func explanation(of ssl: OpaquePointer) -> String {
         switch self {
         case .alert:
@@ -11,7 +11,7 @@ extension HandshakeFault {
         case .clientCertificate:
             let verdict = SSL_get_verify_result(ssl)
             if verdict == Int(X509_V_OK) { return "it sent no certificate" }
-            // Of `gw_check_subject`.
+            // `gw_check_subject` sets this result when the subject is too long.
             if verdict == Int(X509_V_ERR_APPLICATION_VERIFICATION) {
                 return "the subject of its certificate is longer than \(GW_SUBJECT_BYTES) bytes"
             }
@@ -24,7 +24,7 @@ extension HandshakeFault {
         }
     }
 
-    /// What the kind alone says.
+    /// A generic description of the failure, without details from OpenSSL.
     package var explanation: String {
         switch self {
         case .plainHTTP: "it sent plain HTTP"
@@ -40,7 +40,7 @@ extension HandshakeFault {
         }
     }
 
-    /// Alerts of RFC 8446, section 6.2, and what most often is behind them.
+    /// Describes a TLS alert from a client (RFC 8446, section 6.2) and its most likely cause.
     package static func explanation(ofAlert alert: UInt8) -> String {
         let name = "it gave up: \(ServerFault.name(ofAlert: alert))"
         switch Int32(alert) {

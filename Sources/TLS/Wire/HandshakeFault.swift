@@ -1,24 +1,22 @@
 import COpenSSL
 
-/// Why a client and this node came to no secured connection.
+/// The reason why a client's TLS handshake with this node failed.
 package enum HandshakeFault: Int, CaseIterable, Sendable {
-    /// It is HTTP without TLS.
     case plainHTTP
-    /// It is not TLS, or breaks its rules.
+    /// The client sent data that is not TLS or violates the protocol.
     case malformed
     case protocolVersion
     case noSharedCipher
     case noSharedProtocol
     case unknownServerName
     case clientCertificate
-    /// The client gave up with an alert: most often it does not believe the certificate.
+    /// The client sent a fatal alert, usually because it does not trust the certificate.
     case alert
-    /// The client closed the connection before the end.
+    /// The client closed the connection during the handshake.
     case aborted
-    /// It took too long.
     case timeout
 
-    /// For metrics and the log.
+    /// The value that represents the failure in metric labels and logs.
     package var name: String {
         switch self {
         case .plainHTTP: "plain_http"
@@ -34,7 +32,7 @@ package enum HandshakeFault: Int, CaseIterable, Sendable {
         }
     }
 
-    /// From what OpenSSL noted last on this thread.
+    /// Classifies the newest entry in this thread's OpenSSL error queue.
     static func noted(verification: Int) -> HandshakeFault {
         switch TLSFailure.notedReason {
         case SSL_R_HTTP_REQUEST: return .plainHTTP

@@ -2,26 +2,27 @@ import COpenSSL
 import Glibc
 import Posix
 
-/// Why this side came to no secured connection with a server that it dialled. In the words of a status: `it` is the
-/// server.
+/// The reason why a TLS connection from this node to a server failed. The descriptions appear in the status, where "it"
+/// means the server.
 package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
     case noTLS
-    /// It closed the connection before the handshake was over.
+    /// The server closed the connection during the handshake.
     case closed
     case timedOut
-    /// Days are counted in UTC. Seconds since 1970.
+    /// The server's certificate has expired. The time is in seconds since the Unix epoch and is shown as a UTC date.
     case expired(atSeconds: Int)
     case notYetValid(beforeSeconds: Int)
-    /// `wanted` is nil where it was dialled by its address alone.
+    /// The certificate does not cover the expected name. That name is nil if the server was addressed only by its IP
+    /// address.
     case otherName(wanted: String?, found: [String])
     case selfSigned
     case unknownAuthority
-    /// What else OpenSSL has against its certificate.
+    /// Any other certificate verification error, with its description.
     case certificate(String)
     case protocolVersion
-    /// It said why it gave up (RFC 8446, section 6.2).
+    /// The server sent a fatal alert (RFC 8446, section 6.2).
     case alert(UInt8)
-    /// In OpenSSL's words.
+    /// Any other error, with OpenSSL's reason string.
     case other(String)
 
     package var description: String {
@@ -56,7 +57,7 @@ package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
         String(cString: SSL_alert_desc_string_long(Int32(alert)))
     }
 
-    /// From what OpenSSL knows of a connection of which the last call failed, and noted last on this thread.
+    /// Classifies the last failure of a connection from its verification result and this thread's OpenSSL error queue.
     static func noted(of ssl: OpaquePointer) -> ServerFault {
         let verdict = SSL_get_verify_result(ssl)
         if verdict != Int(X509_V_OK), SSL_get_verify_mode(ssl) != SSL_VERIFY_NONE { return refused(verdict, ssl) }
@@ -96,7 +97,6 @@ package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What the server showed, its own certificate first.
     private static func chain(of ssl: OpaquePointer) -> [Certificate] {
         var chain: [Certificate] = []
         while let raw = gw_peer_certificate(ssl, Int32(chain.count)) { chain.append(Certificate(owning: raw)) }

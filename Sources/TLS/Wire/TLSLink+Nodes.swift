@@ -1,8 +1,8 @@
 import COpenSSL
 
-/// Connections on which both ends show a certificate of the cluster.
+/// Mutual TLS connections, on which both sides present a certificate from the cluster's CA.
 extension TLSLink {
-    /// Nil when memory is short.
+    /// Returns nil if OpenSSL runs out of memory.
     init?(_ role: TLSSession.Role, of context: TLSContext, on wire: TLSWire) {
         guard let ssl = gw_wire_connection(context.raw, wire.bio) else { return nil }
         switch role {
@@ -12,10 +12,10 @@ extension TLSLink {
         self.init(owning: ssl)
     }
 
-    /// The URIs in the certificate of the other end, once that is known.
+    /// The subjectAltName URIs of the peer's certificate. Empty until the certificate has been received.
     var peerURIs: [String] { SSL_get1_peer_certificate(ssl).map { Certificate(owning: $0).uris } ?? [] }
 
-    /// Why the last call failed, whoever dialled. What OpenSSL noted is forgotten by this.
+    /// The reason why the last call failed, in either role. Reading this property clears OpenSSL's error queue.
     var failure: TLSFailure {
         let verdict = SSL_get_verify_result(ssl)
         if verdict != Int(X509_V_OK) {

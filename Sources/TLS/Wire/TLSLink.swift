@@ -1,19 +1,18 @@
 import COpenSSL
 
-/// One end of a secured connection on the wire of its thread: plain memory that its owner has to `free`.
+/// A thin wrapper around the OpenSSL `SSL` object of one connection, which does its I/O through the thread's
+/// `SharedBIO`. It is not reference-counted: the owner must call `free`.
 package struct TLSLink: BitwiseCopyable {
     package enum Progress {
         case done
-        /// More bytes of the other end are needed.
         case waits
         case failed(HandshakeFault)
     }
 
     package enum Reading {
         case bytes(Int)
-        /// More bytes of the other end are needed.
         case nothing
-        /// The other end has said that nothing more comes.
+        /// The peer has sent close_notify.
         case end
         case failed
     }
@@ -22,14 +21,14 @@ package struct TLSLink: BitwiseCopyable {
 
     init(owning ssl: OpaquePointer) { self.ssl = ssl }
 
-    /// The end that was dialled. Nil when memory is short.
+    /// Creates the server side of a connection. Returns nil if OpenSSL runs out of memory.
     package init?(serving server: TLSServer, on wire: TLSWire) {
         guard let ssl = gw_wire_connection(server.initial, wire.bio) else { return nil }
         self.ssl = ssl
         SSL_set_accept_state(ssl)
     }
 
-    /// The end that dials a server at `address`, which is numeric and without a port.
+    /// Creates the client side of a connection. `address` is the server's numeric IP address without a port.
     package init?(
         dialling address: String, as client: TLSClient, on wire: TLSWire,
         offering protocols: ApplicationProtocol.Offer = .none
@@ -44,10 +43,12 @@ package struct TLSLink: BitwiseCopyable {
 
     package func free() { gw_free_keeping_session(ssl) }
 
-    /// Why the last call failed, at the end that dialled: to be asked before anything else is done on this thread.
+    /// The reason why the last call failed on a client connection. Read it before any other OpenSSL call on this
+    /// thread.
     package var serverFault: ServerFault { ServerFault.noted(of: ssl) }
 
-    /// The same at the end that was dialled, once `shakeHands` has failed.
+    /// Describes why `continueHandshake` failed on a server connection. Call it before any other OpenSSL call on this
+    /// thread.
     package func explain(_ fault: HandshakeFault) -> String { fault.explanation(of: ssl) }
 
     package func shakeHands() -> Progress {
@@ -73,11 +74,10 @@ package struct TLSLink: BitwiseCopyable {
         }
     }
 
-    /// Whether decrypted bytes wait to be read.
     @inline(__always)
     package var hasPending: Bool { SSL_pending(ssl) > 0 }
 
-    /// False when the connection is broken.
+    /// Encrypts the bytes into the BIO. Returns false if the connection is broken.
     @inline(__always)
     package func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
         ERR_clear_error()
@@ -85,14 +85,13 @@ package struct TLSLink: BitwiseCopyable {
         return SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &count) == 1
     }
 
-    /// Says that nothing more is sent.
     package func sayEnd() {
         ERR_clear_error()
         _ = SSL_shutdown(ssl)
         ERR_clear_error()
     }
 
-    /// What a later connection to the same server can resume; nil where there is nothing.
+    /// Returns the session for a later connection to the same server, or nil if it cannot be resumed.
     package func takeSession() -> TLSClientSession? {
         guard let session = SSL_get1_session(ssl) else { return nil }
         if SSL_SESSION_is_resumable(session) == 1 { return TLSClientSession(owning: session) }
@@ -100,18 +99,19 @@ package struct TLSLink: BitwiseCopyable {
         return nil
     }
 
-    /// Offers a session, before the handshake, unless a certificate in it has expired.
+    /// Offers a session for resumption, unless one of its certificates has expired. Call this before the handshake.
     package func resume(_ session: TLSClientSession) { gw_resume(ssl, session.raw) }
 
     package var isResumed: Bool { SSL_session_reused(ssl) == 1 }
 
-    /// What is to be spoken, once hands are shaken; nil when that was left open.
+    /// The protocol that ALPN selected during the handshake, or nil if none was negotiated.
     package var applicationProtocol: ApplicationProtocol? { .chosen(by: ssl) }
 
-    /// No verified certificate has a longer subject.
+    /// The maximum length of a client certificate's subject. Certificates with a longer one fail verification.
     package static var subjectBytes: Int { Int(GW_SUBJECT_BYTES) }
 
-    /// The subject of the other end's verified certificate, as RFC 4514 writes it, in ASCII. Empty without one.
+    /// Writes the subject of the peer's verified certificate as an ASCII string (RFC 4514) and returns its length,
+    /// which is 0 without such a certificate.
     package func peerSubject(into buffer: UnsafeMutableRawBufferPointer) -> Int {
         Int(gw_peer_subject(ssl, buffer.baseAddress?.assumingMemoryBound(to: CChar.self), Int32(buffer.count)))
     }

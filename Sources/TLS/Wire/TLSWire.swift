@@ -1,15 +1,15 @@
 import COpenSSL
 
-/// Where all secured connections of one thread read and write: they take turns with one piece of memory, so that a
-/// connection at rest holds none.
+/// A memory BIO that all TLS connections of one thread use in turn, so that an idle connection holds no buffer.
 package final class TLSWire {
     private let state: UnsafeMutablePointer<gw_wire>
     let bio: OpaquePointer
 
-    // It lives as long as the process.
+    // The BIO method is never freed; it lives as long as the process.
     private nonisolated(unsafe) static let method = gw_wire_method()
 
-    /// - Parameter capacity: bytes that may be written between two `clear`s; to write more breaks the connection.
+    /// Creates a BIO that buffers up to `capacity` bytes between calls of `clearOutput`. Writing more breaks the
+    /// connection.
     package init(capacity: Int) throws(TLSFailure) {
         state = .allocate(capacity: 1)
         let output = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
@@ -29,7 +29,8 @@ package final class TLSWire {
         state.deallocate()
     }
 
-    /// What the next connection reads; it has to stay where it is until then.
+    /// Sets the ciphertext that the next connection reads. The bytes are not copied and must stay valid until they are
+    /// consumed.
     @inline(__always)
     package func offer(_ bytes: UnsafeRawBufferPointer) {
         state.pointee.input = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
@@ -39,7 +40,6 @@ package final class TLSWire {
     @inline(__always)
     package var isRead: Bool { state.pointee.input_count == 0 }
 
-    /// What was written since `clear`.
     @inline(__always)
     package var output: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(start: state.pointee.output, count: state.pointee.output_count)

@@ -1,35 +1,37 @@
 import Posix
 import Raft
 
-/// Keeps virtual addresses in step with leadership. Confined to the consensus thread; no call blocks.
+/// Claims and releases virtual addresses as this node's lease comes and goes. Confined to the consensus thread; no call
+/// blocks.
 package protocol AddressKeeper: AnyObject {
-    /// The addresses on which this node answers, as far as is known here.
+    /// The virtual addresses that this node currently holds, as far as this process knows.
     var held: [IPAddress] { get }
     var fence: Fence { get }
-    /// A keeper that cannot hold addresses never claims one.
     var canHold: Bool { get }
-    /// The guard that does the work; nil when there is none.
+    /// The guard process that manages the addresses, or nil if there is none.
     var guardIdentity: GuardIdentity? { get }
-    /// No address is left on the machine that was claimed before the last turn without a lease.
+    /// Whether every address claimed before the last turn without a lease has been removed from the machine.
     var isClear: Bool { get }
-    /// The addresses that may be on the machine.
+    /// The virtual addresses that may still be assigned on this machine, including those whose removal is pending.
     var occupied: Set<IPAddress> { get }
-    /// What is to be here, and can not be.
+    /// The addresses that this node should hold but failed to claim.
     var refused: Set<IPAddress> { get }
-    /// Takes the configuration's addresses and ports. An address that is new here and still on the machine, left by
-    /// a process that was killed, is removed; the next `turn` claims and gives up what changed.
+    /// Sets the configured addresses and ports. A newly configured address that a killed process left on the machine is
+    /// removed. The next `turn` claims and releases whatever changed.
     func configure(addresses: [IPAddress], ports: [UInt16])
-    /// Before a planned move: keeps back what arrives for `addresses`, as far as they are held and the fence can do that.
+    /// Blocks inbound traffic to `addresses` ahead of a planned move. Affects only held addresses, and only if the
+    /// fence supports blocking.
     func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>)
-    /// The latest order to keep back that is carried out.
+    /// The most recent `blockIngress` request that has taken effect.
     var onHold: ArrivalHold { get }
-    /// To be called after each event of the consensus thread and at `nextDeadline`. Without a lease, because this
-    /// node does not lead or its lease is being surrendered, every address is given up.
+    /// Reconciles the held addresses with the lease. Call it after each event on the consensus thread and at
+    /// `nextDeadline`. A nil lease (this node is not the leader, or is surrendering its lease) releases every address.
     func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurn
-    /// Since the last turn nothing has changed but that the lease lasts longer. Returns when the next one is due at the latest;
-    /// nil when it is due for that.
+    /// A fast path for when only the lease has been extended since the last turn. Returns the deadline for the next
+    /// turn, or nil if the extension needs a full turn now.
     func extended(to lease: Lease) -> Instant?
-    /// Another process of this node goes on with the addresses: they stay as they are when this keeper ends.
+    /// Leaves the addresses in place when this controller is destroyed, because the new process of an upgrade takes
+    /// them over.
     func leaveToNewProcess()
 }
 
@@ -38,12 +40,12 @@ extension AddressKeeper {
     package func extended(to lease: Lease) -> Instant? { nil }
 }
 
-/// Which of the configured addresses a node is to hold by its lease.
+/// The subset of the configured virtual addresses that a node should hold under its lease.
 package enum AddressShare: Equatable, Sendable {
     case all
-    /// The leader's, where some are lent.
+    /// The addresses that the leader keeps while others are lent out.
     case own([IPAddress])
-    /// Lent to the process that began as `boot`.
+    /// The addresses that the leader lent to the process identified by `bootID`.
     case borrowed([IPAddress], boot: UInt64)
 
     package func wanted(of configured: [IPAddress]) -> [IPAddress] {
@@ -62,12 +64,9 @@ package enum AddressShare: Equatable, Sendable {
     }
 }
 
-/// The result of one turn.
 package struct AddressTurn: Sendable {
-    /// When the next turn is due at the latest.
     package var nextDeadline: Instant
-    /// Set when this node should give up leadership.
+    /// The reason why this node should give up leadership, or nil if it should not.
     package var resignation: VirtualIPClaim.Reason?
-    /// Whether the set of held addresses changed.
     package var hasChanged: Bool
 }

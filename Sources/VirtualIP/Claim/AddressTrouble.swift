@@ -1,20 +1,20 @@
 import Posix
 import Raft
 
-/// What is wrong with one virtual address at the node that is to hold it.
+/// A problem with one virtual address on the node that should hold it.
 package struct AddressTrouble: Equatable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable {
-        /// This machine can not hold it.
+        /// This machine failed to claim the address.
         case refused = 1
-        /// Another machine answers for it, too.
+        /// Another machine also answers for the address (an address conflict).
         case heldElsewhere = 2
-        /// Something took it off this machine; it comes back.
+        /// Another program removed the address from this machine. It will be claimed again.
         case takenAway = 3
     }
 
     package var address: IPAddress
     package var kind: Kind
-    /// Why, or the other machine's hardware address.
+    /// The cause of the problem or, for an address conflict, the other machine's MAC address.
     package var detail: String
 
     package init(_ address: IPAddress, _ kind: Kind, _ detail: String) {
@@ -24,7 +24,7 @@ package struct AddressTrouble: Equatable, Sendable {
     }
 
     package enum Limit {
-        /// Of those that a guard tells.
+        /// The maximum number of address problems in one report from the guard.
         package static let count = 12
         package static let detailBytes = 200
     }
@@ -36,6 +36,5 @@ package struct AddressTrouble: Equatable, Sendable {
 }
 
 extension Sequence<AddressTrouble> {
-    /// What this machine can not hold.
     package var refused: Set<IPAddress> { Set(lazy.filter { $0.kind == .refused }.map(\.address)) }
 }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// Kernel settings on which a moved address depends.
+/// Checks the sysctl settings that affect the failover of a virtual address.
 package enum KernelSettings {
-    /// One line for each setting of `interface` that harms, with what to do. `read` gets the value of a file below
-    /// /proc/sys, nil when there is none.
+    /// Returns a warning, with the fix, for each harmful sysctl setting of `interface`. `read` returns the value of a
+    /// file below /proc/sys, or nil if the file does not exist.
     package static func warnings(interface: String, read: (String) -> Int? = readSetting) -> [String] {
         func effective(_ name: String) -> Int? {
             let values = ["all", interface].compactMap { read("net/ipv4/conf/\($0)/\(name)") }

@@ -2,39 +2,41 @@ import CLinux
 import Glibc
 import Posix
 
-/// Virtual addresses on a real interface: rtnetlink for the address, gratuitous ARP or an unsolicited neighbour
-/// advertisement for the neighbours, and the kernel gate where the kernel has one.
+/// Manages virtual addresses on a real interface: rtnetlink assigns them, gratuitous ARP or an unsolicited neighbour
+/// advertisement announces them, and the kernel gate fences them if nftables is available.
 package final class NetlinkProvider: VirtualIPProvider {
     private let name: String
     private var link: InterfaceAttachment
     private let onChange: @Sendable () -> Void
-    /// For questions.
     private var netlink: NetlinkSocket
-    /// Nil where the kernel gives none.
+    /// The nftables gate, or nil if the kernel does not support or permit one.
     private var gate: KernelGate?
-    /// How strong the fence is without a gate.
     private let ownFence: Fence
     private let claim: InterfaceClaim?
-    /// As the configuration has them.
     private var wanted: Set<IPAddress> = []
-    /// Those of them that are the machine's own, by a mistake. They are neither gated nor touched.
+    /// The configured virtual addresses that are in fact the machine's own, due to a configuration mistake. They are
+    /// never gated, added or removed.
     private var own: Set<IPAddress> = []
     private var claimed: Set<IPAddress> = []
-    /// Nil: not known, for the interface is a new one.
+    /// The link monitor's count of address removals at the last check. Nil after the interface was recreated, which
+    /// forces a check.
     private var seenRemovals: UInt64?
     private var seenArrivals: UInt64
     private var lifetimesSetAt = Instant.zero
-    /// An interface that could not be used is tried again after that.
     private var nextFollowing = Instant.zero
 
     private static let lifetimeRenewal = Nanoseconds.seconds(1)
     private static let followingPause = Nanoseconds.seconds(1)
-    /// In which who was let in last has its answer, if the backend is quick.
+    /// The time allowed for the last admitted client to get its response from a fast backend before the gate closes.
     private static let lastExchange = Nanoseconds.milliseconds(2)
 
-    /// Finds the interface, tries the privileges and warns about kernel settings that would delay a failover.
-    /// `onChange` is called from another thread when the link changes or loses an address; a turn of the manager is
-    /// due then. `ownFence` is what this process is by itself; `claim` is kept as long as this lives.
+    /// Looks up the interface, checks the process's privileges and warns about sysctl settings that would delay a
+    /// failover.
+    ///
+    /// - Parameters:
+    ///   - fallbackFence: The fence that this process provides without a kernel gate.
+    ///   - claim: The lock on the interface, which is held for the provider's lifetime.
+    ///   - onChange: Called on another thread when the link or its addresses change. Run a turn then.
     package init(
         interface name: String, ownFence: Fence, claim: InterfaceClaim? = nil,
         onChange: @escaping @Sendable () -> Void
@@ -65,13 +67,12 @@ package final class NetlinkProvider: VirtualIPProvider {
 
     deinit {
         link.stop()
-        // An address that could not be removed stays behind its gate.
+        // Keep the gate if an address could not be removed, so that the address stays fenced.
         if let present = try? presentAddresses(), present.isDisjoint(with: wanted.subtracting(own)) {
             try? gate?.remove()
         }
     }
 
-    /// On the interface.
     private func presentAddresses() throws(SystemError) -> Set<IPAddress> {
         Set(try netlink.addresses().filter { $0.interface == link.interface }.map(\.address))
     }
@@ -88,7 +89,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         closeGate()
     }
 
-    /// The interface was deleted and made again, and all that was tied to it is void.
+    /// Attaches to an interface that was deleted and recreated, because everything bound to the old index is invalid.
     private func follow(_ interface: UInt32) {
         nextFollowing = .now() + Self.followingPause
         do throws(SystemError) {
@@ -101,7 +102,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
         (seenRemovals, seenArrivals) = (nil, link.monitor.arrivals)
         if gate != nil {
-            // The rules may be gone with the former one.
+            // The kernel may have deleted the gate's rules together with the old interface.
             try? gate?.remove()
             do throws(SystemError) { gate = try KernelGate.closing(name) } catch { giveUpGate(error) }
         }
@@ -114,7 +115,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         closeGate()
     }
 
-    /// For all that is wanted but the machine's own.
+    /// Puts all configured addresses behind the gate, except for the machine's own.
     private func closeGate() {
         let present = try? netlink.addresses()
         if let present { own = present.machineOwn.intersection(wanted) }
@@ -137,7 +138,7 @@ package final class NetlinkProvider: VirtualIPProvider {
                 "\(address) is this machine's own address", cure: "remove it from virtualAddresses in the gateway file")
         }
         try Self.explaining(name) { () throws(SystemError) in
-            // One that opens too late is opened by the extension.
+            // If the gate fails to open in time here, the `extend` call that follows opens it.
             _ = try openGate([address], until: end)
             try link.addresses.add(address)
             claimed.insert(address)
@@ -156,7 +157,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
     }
 
-    /// Whoever reloads the machine's own firewall may have removed the gate; it is then put up again.
+    /// Opens the gate until `end`, and first recreates it if a reload of the machine's firewall has removed it.
     private func openGate(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         do throws(SystemError) { return try gate?.open(addresses, until: end) ?? true } catch {
             guard error.code == ENOENT else { throw error }
@@ -191,8 +192,9 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
     }
 
-    /// Keeps what arrives from now on until the next holder of `addresses` has made the open connections.
-    /// - Returns: what is to be told when it has.
+    /// Starts buffering packets for `addresses` until their next holder has restored the open connections.
+    ///
+    /// - Returns: The relay, which must be notified once the connections are restored.
     package func keepArrivals(for addresses: [IPAddress]) -> ArrivalRelay {
         link.relay.begin(Set(addresses), .everything, awaitsConnections: true)
         return link.relay
@@ -212,13 +214,15 @@ package final class NetlinkProvider: VirtualIPProvider {
             link.relay.begin([address])
         }
         try Self.explaining(name) { () throws(SystemError) in
-            // Without its address a gate that stays open does no harm, and it closes with the lease.
+            // A failure to close the gate is harmless: the address is removed next, and the gate closes when the lease
+            // ends.
             try? gate?.close(address)
             try link.addresses.remove(address)
         }
     }
 
-    /// The kernel's notices also tell of our own removals, and late, so the addresses themselves decide.
+    /// Returns the held addresses that have disappeared. Netlink notifications arrive late and include this process's
+    /// own removals, so they only trigger a check of the actual address list.
     package func lost(of held: [IPAddress]) -> [IPAddress] {
         let unrenewed = link.addresses.takeLost()
         let removals = link.monitor.removals
@@ -230,8 +234,8 @@ package final class NetlinkProvider: VirtualIPProvider {
 
     package var otherHolders: [IPAddress: [UInt8]] { link.neighbours.found }
 
-    /// Tries the privilege by removing an address that can not be there (RFC 5737), since only the kernel knows
-    /// whether it would let us: in a container, capabilities do not tell.
+    /// Opens a netlink socket and tests for privileges by deleting a documentation address (RFC 5737) that cannot be
+    /// present. Checking capabilities instead would be unreliable in a container.
     private static func privilegedSocket(interface: UInt32) throws(SystemError) -> NetlinkSocket {
         var socket = try NetlinkSocket()
         let documentation = IPAddress(v4: 0xc000_0201)

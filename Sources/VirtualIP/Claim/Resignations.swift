@@ -1,9 +1,10 @@
 import Posix
 
-/// Paces resignations: while resigning does not help, because no node can hold the addresses, the cluster shall still
-/// have a leader for its other work. Likewise the attempts to hold an address that this node can not hold.
+/// Exponential backoff for leader resignations and for retries of a failed address claim. If no node can hold the
+/// addresses, resigning does not help, and the cluster still needs a leader for its other work.
 package struct Resignations: Equatable, Sendable {
-    /// The least time between two resignations. It doubles up to `longestPause`, and begins anew after twice that.
+    /// The initial delay between two attempts. It doubles up to `maxDelay`, and resets after twice `maxDelay` without
+    /// an attempt.
     package static let shortestPause = Nanoseconds.seconds(1)
     package static let longestPause = Nanoseconds.seconds(5)
 
@@ -12,7 +13,6 @@ package struct Resignations: Equatable, Sendable {
 
     package init() {}
 
-    /// When the next one is due at the earliest.
     package var next: Instant { last.map { $0 + pause } ?? .zero }
 
     package mutating func record(at now: Instant) {

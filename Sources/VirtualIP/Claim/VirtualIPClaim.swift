@@ -1,25 +1,23 @@
 import Posix
 import Raft
 
-/// Decides when this node holds the virtual addresses: exactly while its lease as leader is valid.
+/// Decides when this node holds the virtual addresses: exactly while its leader lease is valid.
 ///
-/// A pure core: conditions in, actions out. Its rules:
-/// - A claim waits for `claimableFrom`, when no earlier holder's lease can still run.
-/// - Once addresses were given up for any reason but their removal from the configuration, the term is
-///   *released*: they are never claimed again in it, and the leader is told to resign.
-/// - One address that can not be held takes no other along: it is tried again from time to time.
-/// - Resignations get rare while no node can hold the addresses for long: see `Resignations`.
-/// - An address is announced twice when it is claimed and again after `announcementOffsets`.
+/// This is a pure state machine that turns conditions into actions. Its rules are:
+/// - A claim waits for `claimableFrom`, when no previous holder's lease can still be valid.
+/// - Once the addresses are released for any reason other than their removal from the configuration, they are never
+///   claimed again in that term, and the leader is told to resign.
+/// - An address that cannot be held does not affect the others, and is retried periodically.
+/// - Resignations back off while no node can hold the addresses for long; see `ClaimBackoff`.
+/// - An address is announced twice when it is claimed, and again at each of `announcementOffsets`.
 package struct VirtualIPClaim: Equatable, Sendable {
-    /// Of one cluster.
     package static let addressLimit = 16
 
-    /// What the decision depends on, as it is at `now`.
+    /// A snapshot of the inputs from which the claim state decides which addresses to hold.
     package struct Conditions: Sendable {
         package var now: Instant
-        /// Nil when this node does not lead.
+        /// The lease under which addresses may be held, or nil if this node has none.
         package var lease: Lease?
-        /// The addresses that this node is to hold.
         package var wanted: [IPAddress]
         package var tenure: Tenure
         package var hasCarrier: Bool
@@ -38,13 +36,14 @@ package struct VirtualIPClaim: Equatable, Sendable {
         }
     }
 
-    /// How the addresses came to this node.
+    /// The basis on which a node holds its virtual addresses.
     package enum Tenure: Equatable, Sendable {
-        /// With leadership, all of them.
+        /// The node is the leader and holds all addresses.
         case sole
-        /// With leadership, as far as they are not lent.
+        /// The node is the leader and holds the addresses that are not lent out.
         case shared
-        /// Lent by the leader. Given up, they may come again in the same term: the leader decides.
+        /// The leader lent the addresses to this node. After a release, the leader may lend them again in the same
+        /// term.
         case borrowed
     }
 
@@ -52,7 +51,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
         case claim(IPAddress)
         case announce(IPAddress)
         case release(IPAddress, because: Reason)
-        /// This node can not hold the addresses in this term, so another one should lead.
+        /// This node cannot hold the addresses in this term, so another node should become the leader.
         case resign(because: Reason)
     }
 
@@ -82,7 +81,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
         }
     }
 
-    /// When an address is announced again, counted from its claim.
+    /// The delays after a claim at which the address is announced again.
     package static let announcementOffsets: [Nanoseconds] = [
         .milliseconds(20), .milliseconds(100), .milliseconds(1000),
     ]
@@ -91,7 +90,6 @@ package struct VirtualIPClaim: Equatable, Sendable {
         var reason: Reason
     }
 
-    /// The addresses that this node holds.
     package private(set) var held: [IPAddress] = []
     /// When `turn` must be called again at the latest; earlier calls do no harm.
     package private(set) var nextDeadline = Instant.distantFuture
@@ -103,7 +101,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
     private var announcementsDone = 0
     private var released: Release?
     private var resignations = Resignations()
-    /// Addresses that could not be held beside others, and when they are tried again.
+    /// The addresses that failed while others stayed held, each with its retry backoff.
     private var refused: [IPAddress: Resignations] = [:]
 
     package init() {}
@@ -125,7 +123,8 @@ package struct VirtualIPClaim: Equatable, Sendable {
         return actions
     }
 
-    /// Takes a longer lease where all that is waited for is its end, so that `turn` would do no more. False otherwise.
+    /// Accepts a lease extension without a full `turn`. Returns false unless the lease's expiry is the only pending
+    /// deadline.
     package mutating func extend(_ lease: Lease) -> Bool {
         guard !held.isEmpty, nextDeadline == heldUntil, lease.term == heldTerm, lease.validUntil > heldUntil else {
             return false
@@ -135,7 +134,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
         return true
     }
 
-    /// Those that are not to be tried now are not wanted.
+    /// Removes the addresses whose retry backoff has not elapsed from the wanted ones.
     private func withoutRefused(_ conditions: Conditions) -> Conditions {
         if refused.isEmpty { return conditions }
         var conditions = conditions
@@ -145,8 +144,8 @@ package struct VirtualIPClaim: Equatable, Sendable {
         return conditions
     }
 
-    /// To be called when the provider could not claim `address`, or lost it. The others stay; where there are none,
-    /// everything is given up, and another node may try.
+    /// Handles the provider's failure to claim or keep `address`. The other addresses stay held. If there are none, the
+    /// node resigns so that another can try.
     package mutating func refuse(_ address: IPAddress, because reason: Reason, _ conditions: Conditions) -> [Action] {
         guard held != [address] else {
             refused = [:]
@@ -158,7 +157,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
         return [.release(address, because: reason)]
     }
 
-    /// To be called when nothing can be held any more: gives everything up.
+    /// Releases all addresses and resigns. Call this when no address can be held any longer.
     package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
         var actions: [Action] = []
         giveUp(because: reason, at: conditions.now, &actions)
@@ -176,7 +175,8 @@ package struct VirtualIPClaim: Equatable, Sendable {
         return obstacle(conditions)
     }
 
-    /// Whether what is held now may be held by `lease` without a moment in between in which another node might.
+    /// Returns whether the held addresses can carry over to `lease` without a gap in which another node could claim
+    /// them.
     private func isContinued(by lease: Lease, _ conditions: Conditions) -> Bool {
         if lease.term == heldTerm { return true }
         switch conditions.tenure {
@@ -198,7 +198,7 @@ package struct VirtualIPClaim: Equatable, Sendable {
 
     private mutating func giveUp(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
         guard !held.isEmpty else { return }
-        // The addresses could be held for a while, so to resign helps.
+        // The addresses were held for a while, so resigning is likely to help. Reset the backoff.
         if now - claimedAt >= Resignations.shortestPause { resignations = Resignations() }
         actions += held.map { .release($0, because: reason) }
         held = []

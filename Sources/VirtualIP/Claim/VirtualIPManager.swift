@@ -1,29 +1,26 @@
 import Posix
 import Raft
 
-/// Carries out what `VirtualIPClaim` decides, in the process that calls it and before the call returns.
+/// Executes the decisions of `VirtualIPClaimState` synchronously in the calling process, through a `VirtualIPProvider`.
 package final class VirtualIPManager: AddressKeeper {
-    /// How long after a failed removal of an address it is tried again.
     package static let removalRetry = Nanoseconds.milliseconds(10)
 
     private let provider: any VirtualIPProvider
     private var claim = VirtualIPClaim()
     private var wanted: [IPAddress] = []
     private var extendedUntil = Instant.zero
-    /// Since when an extension that came too late keeps arrivals away.
+    /// The time since which the gate has been closed because a lease extension reached the kernel too late.
     private var closedSince: Instant?
-    /// Addresses that are given up but could not be removed yet.
     private var stuck: Set<IPAddress> = []
-    /// Held, and nothing is to arrive for them while `onHold` lasts.
+    /// The held addresses for which all inbound traffic is blocked until `ingressBlock` changes.
     private var shut: Set<IPAddress> = []
-    /// New connections are kept back because the lease is about to end.
+    /// Whether new connections are blocked because the lease is about to expire.
     private var isClosing = false
-    /// Why this machine does not hold what it is to hold.
+    /// The reason for each address that this machine should hold but does not.
     private var refusals: [IPAddress: AddressTrouble] = [:]
     package private(set) var troubles: [AddressTrouble] = []
     private let noteTroubles: ([AddressTrouble]) -> Void
 
-    /// `noteTroubles` is called in the turn in which `troubles` change.
     package init(provider: any VirtualIPProvider, noteTroubles: @escaping ([AddressTrouble]) -> Void = { _ in }) {
         self.provider = provider
         self.noteTroubles = noteTroubles
@@ -33,7 +30,7 @@ package final class VirtualIPManager: AddressKeeper {
 
     package func leaveToNewProcess() { isLeft = true }
 
-    /// Whoever lets go of the manager, in whatever error, gives the addresses up.
+    /// Releases all addresses, so that no error path can leave them on the machine.
     deinit {
         if isLeft { return }
         for address in stuck.union(claim.held) { remove(address) }
@@ -62,7 +59,7 @@ package final class VirtualIPManager: AddressKeeper {
         case .nothing, .newConnections: shut = []
         case .everything: shut = addresses
         }
-        // What was closed to arrivals is opened by the next extension.
+        // Force the next lease extension through, so that it reopens the gate for the addresses that were blocked.
         extendedUntil = .zero
         isClosing = false
         carryOut(hold, for: claim.held.filter(addresses.contains))
@@ -74,9 +71,10 @@ package final class VirtualIPManager: AddressKeeper {
         }
     }
 
-    /// Shortly before a lease ends that nobody renewed yet, new connections wait: for its renewal, or for the next holder,
-    /// which may be this node again.
-    /// Returns when that begins.
+    /// Blocks new connections shortly before an unrenewed lease expires. They wait for the renewal or for the next
+    /// holder, which may be this node again.
+    ///
+    /// - Returns: The time at which blocking should start, or `distantFuture` if nothing is to be scheduled.
     private func close(_ conditions: VirtualIPClaim.Conditions) -> Instant {
         guard !claim.held.isEmpty, let end = conditions.lease?.validUntil, let closingTime = provider.closingTime else {
             return .distantFuture
@@ -156,7 +154,6 @@ package final class VirtualIPManager: AddressKeeper {
         noteTroubles(found)
     }
 
-    /// The lease as far as it may be used here.
     private func fenced(_ lease: Lease) -> Lease {
         var lease = lease
         lease.validUntil = lease.validUntil - provider.fence.allowance
@@ -177,7 +174,8 @@ package final class VirtualIPManager: AddressKeeper {
         }
     }
 
-    /// Nothing is given up for it: a later extension of the same lease opens again, and the end of the lease decides.
+    /// Logs when a late extension closes the gate and when it reopens. No address is released for this: a later
+    /// extension reopens the gate, and only the lease's expiry ends the claim.
     private func noteClosed(_ isClosed: Bool, at now: Instant) {
         if isClosed, closedSince == nil {
             closedSince = now
@@ -189,7 +187,7 @@ package final class VirtualIPManager: AddressKeeper {
         }
     }
 
-    /// The reason for resigning, when the actions ask for it.
+    /// Executes the actions and returns the reason for resigning, if one of them calls for that.
     private func carryOut(
         _ actions: [VirtualIPClaim.Action], _ conditions: VirtualIPClaim.Conditions
     ) -> VirtualIPClaim.Reason? {
@@ -203,11 +201,11 @@ package final class VirtualIPManager: AddressKeeper {
                     resignation = own ?? resignation
                 }
             case .announce(let address):
-                // It may have been refused in between.
+                // The preceding claim of the address may have failed.
                 if claim.held.contains(address) { announce(address) }
             case .release(let address, let reason):
                 remove(address)
-                // It was not here.
+                // The address was never assigned, so do not log a release.
                 if reason == .claimFailed, refusals[address] != nil { continue }
                 Log.info(
                     "vip: released \(address), \(reason)",
@@ -220,7 +218,6 @@ package final class VirtualIPManager: AddressKeeper {
         return resignation
     }
 
-    /// Why it can not be had.
     private func take(_ address: IPAddress, _ conditions: VirtualIPClaim.Conditions) -> VirtualIPError? {
         shut.remove(address)
         do throws(VirtualIPError) {
@@ -233,7 +230,8 @@ package final class VirtualIPManager: AddressKeeper {
         return nil
     }
 
-    /// A lost announcement delays clients but is no reason to give the address up.
+    /// Announces the address and only logs a failure, because a lost announcement delays clients but does not justify a
+    /// release.
     private func announce(_ address: IPAddress) {
         do throws(VirtualIPError) { try provider.announce(address) } catch {
             Log.warning("vip: \(error)")

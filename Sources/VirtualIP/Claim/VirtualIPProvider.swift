@@ -1,40 +1,40 @@
 import Posix
 
-/// Puts virtual addresses on this machine and takes them off. Used by one thread only; every call returns within a
+/// Adds virtual addresses to this machine and removes them. Confined to one thread; every call returns within a
 /// fraction of a millisecond.
 package protocol VirtualIPProvider: AnyObject {
-    /// What keeps this machine from answering once its lease is over.
+    /// The mechanism that stops this machine from serving an address after its lease has expired.
     var fence: Fence { get }
-    /// Whether there is anything that this can do.
     var canHold: Bool { get }
-    /// To be called at the beginning of each turn: takes in what has changed on the machine.
+    /// Picks up changes to the machine's network state. Call it at the start of each turn.
     func look()
-    /// False while the link under the addresses is down.
     var hasCarrier: Bool { get }
-    /// The addresses that may be claimed later, and the ports on which the gateway serves, for providers that open the
+    /// Sets the addresses that may be claimed later. `ports` are the gateway's ports, for providers that open the
     /// listeners themselves.
     func configure(addresses: [IPAddress], ports: [UInt16])
-    /// Makes this node answer on `address`, until `end` at the latest where the provider can see to that. An address
-    /// that is there already is claimed as well. `extend` follows.
+    /// Makes this node serve `address`, until `end` at the latest if the provider can enforce that. It succeeds if the
+    /// address is already assigned. A call of `extend` follows.
     func claim(_ address: IPAddress, until end: Instant) throws(VirtualIPError)
-    /// The node may answer on what it claimed until `end` now. False when that came too late: it answers on nothing until
-    /// the next extension, with which it may go on.
+    /// Lets the node serve its claimed addresses until `end`. Returns false if the extension took effect too late; the
+    /// node then serves none of them until the next extension.
     func extend(_ held: [IPAddress], until end: Instant) throws(VirtualIPError) -> Bool
-    /// Whether `extend` does anything, or others may take addresses away: otherwise only the end of a lease matters.
+    /// Whether each lease extension needs a full turn, because `extend` has work to do or other programs can remove
+    /// addresses. If false, only the lease's expiry matters.
     var followsLease: Bool { get }
-    /// Tells the neighbours on the link that `address` is here now.
+    /// Announces to the neighbours on the link that `address` is now on this machine.
     func announce(_ address: IPAddress) throws(VirtualIPError)
-    /// How much before the end of a lease new connections are to be kept back for the next holder, because they could not be
-    /// served to their end here; nil where nothing can be kept back.
+    /// How long before the lease expires new connections should be held back for the next holder, because they could
+    /// not be served completely here. Nil if the provider cannot block traffic.
     var closingTime: Nanoseconds? { get }
-    /// Keeps back what arrives for `addresses`, and for no others any more: new connections to those that are still held
-    /// here are let in then.
+    /// Blocks inbound traffic to `addresses` and replaces any earlier block, so that other held addresses accept new
+    /// connections again.
     func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) throws(VirtualIPError)
-    /// Stops answering on `address`. An address that is gone already is no error.
+    /// Stops serving `address`. It is not an error if the address is already gone.
     func release(_ address: IPAddress) throws(VirtualIPError)
-    /// Those of `held` that were taken away by someone else since the last call, or that can not be kept.
+    /// Returns the addresses in `held` that another program has removed since the last call, or that could not be
+    /// renewed.
     func lost(of held: [IPAddress]) -> [IPAddress]
-    /// The hardware addresses of other machines that answer for what is held here.
+    /// The MAC addresses of other machines that also answer for an address that this node holds.
     var otherHolders: [IPAddress: [UInt8]] { get }
 }
 
@@ -46,26 +46,27 @@ extension VirtualIPProvider {
     package func look() {}
 }
 
-/// What is kept back of that which arrives for virtual addresses before they move.
+/// The inbound traffic that is blocked for virtual addresses before they move to another node.
 package enum ArrivalHold: UInt8, Hashable, Sendable {
     case nothing = 0
-    /// Requests for new connections wait unanswered, a second at the most, and then reach the next holder; what is
-    /// connected goes on.
+    /// SYNs are held for at most a second and then relayed to the next holder. Established connections are not
+    /// affected.
     case newConnections = 1
-    /// Nothing arrives at all, until the hold ends or the address is claimed anew.
+    /// All inbound packets are blocked until the block is lifted or the address is claimed again.
     case everything = 2
 }
 
-/// What keeps a node from answering on a virtual address after its lease, from the strongest to the weakest.
+/// The mechanism that stops a node from serving a virtual address after its lease expires. The cases go from strongest
+/// to weakest.
 package enum Fence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
-    /// The kernel drops what arrives for the address, even when no process of the node runs any more.
+    /// The kernel drops packets for the address, even if none of the node's processes is running.
     case kernel = 1
-    /// A small process of its own, which outlives the gateway's.
+    /// The guard, a small separate process that outlives the gateway, removes the address.
     case `guard` = 2
-    /// The gateway's own observance of its lease.
+    /// The gateway process itself releases the address when its lease expires.
     case lease = 3
 
-    /// How much before the end of the lease the address is given up, because giving it up may come late.
+    /// How long before the lease expires the address is released, because the release may run late.
     package var allowance: Nanoseconds {
         switch self {
         case .kernel: .zero
@@ -82,7 +83,7 @@ package enum Fence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvert
     }
 }
 
-/// Why a provider could not do its work, and what the operator can do about it.
+/// An error in managing virtual addresses, with a hint that tells the operator how to fix it.
 package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
     package let what: String
     package let cure: String
@@ -95,7 +96,8 @@ package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
     package var description: String { "\(what); \(cure)" }
 }
 
-/// For a node that holds no address itself: it is a witness, or something outside of the cluster spreads the traffic.
+/// The provider for a node that never holds a virtual address, because it is a witness or an external load balancer
+/// distributes the traffic.
 package final class NoProvider: VirtualIPProvider {
     package init() {}
     package var canHold: Bool { false }

@@ -1,13 +1,13 @@
 import Posix
 import Raft
 
-/// Decides which nodes are to hold no virtual address while others serve clients better, and when a leader hands over for
-/// that. A pure core, which comes to the same result at all nodes.
+/// Decides which nodes should hold no virtual address because others serve clients better, and when a leader hands over
+/// for that reason. It is a pure state machine that gives the same result on every node.
 ///
-/// - A node is unfit once another one that could lead has had fewer shortcomings for `patience`. The fittest never are, so
-///   somebody always holds the addresses.
-/// - The addresses leave a node at most once in `movePause` for this reason, whichever node it was.
-/// - Nothing ever moves back: a node that is as fit as the others again waits until it is needed.
+/// - A node is unfit once another leader candidate has had fewer impairments for `gracePeriod`. The fittest nodes are
+///   never unfit, so some node always holds the addresses.
+/// - The addresses move for this reason at most once per `minMoveInterval`, across all nodes.
+/// - There is no failback: a node that has recovered waits until it is needed.
 package struct FitnessJudge: Sendable {
     package static let patience = Nanoseconds.seconds(3)
     package static let movePause = Nanoseconds.seconds(300)
@@ -19,9 +19,11 @@ package struct FitnessJudge: Sendable {
 
     package init() {}
 
+    /// Updates the set of unfit nodes.
+    ///
     /// - Parameters:
-    ///   - nodes: Those that answer and say how they are.
-    ///   - candidates: Those of them that could lead.
+    ///   - nodes: The impairments of each node that is reachable and reports them.
+    ///   - candidates: The subset of `nodes` that could become the leader.
     package mutating func judge(
         _ nodes: [NodeID: Shortcomings], candidates: Set<NodeID>, leader: NodeID?, at now: Instant
     ) {
@@ -34,7 +36,7 @@ package struct FitnessJudge: Sendable {
         unfit = Set(worseSince.filter { now - $0.value >= Self.patience }.keys)
     }
 
-    /// To whom `node` is to hand leadership now; nil while it may keep it.
+    /// Returns the node to which `node` should transfer leadership now, or nil if it may stay the leader.
     package func nextHolder(
         of node: NodeID, among nodes: [NodeID: Shortcomings], _ candidates: Set<NodeID>, at now: Instant
     ) -> NodeID? {

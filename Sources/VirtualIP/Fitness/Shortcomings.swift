@@ -1,13 +1,14 @@
 import Posix
 import Raft
 
-/// What keeps a node that is alive from serving clients: the fewer, the fitter. The first that differs decides.
+/// Counts the problems that keep a running node from serving clients. Values compare field by field, and the smaller
+/// one is the fitter node.
 package struct Shortcomings: Sendable, Comparable, CustomStringConvertible {
-    /// Ports for clients that it could not open, because another program has them, say.
+    /// The number of client ports that the node could not open, for example because another program uses them.
     package var closedPorts: Int
-    /// Upstreams of which it reaches no backend, while others do.
+    /// The number of upstreams for which the node reaches no backend while other nodes do.
     package var lostUpstreams: Int
-    /// Virtual addresses that it could not hold when it was to.
+    /// The number of virtual addresses that the node failed to claim when it should have held them.
     package var refusedAddresses: Int
 
     package init(closedPorts: Int = 0, lostUpstreams: Int = 0, refusedAddresses: Int = 0) {

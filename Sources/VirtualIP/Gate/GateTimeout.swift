@@ -1,31 +1,35 @@
 import Posix
 
-/// How long the kernel is told to let an address in, so that it never does after the lease.
+/// Computes the timeouts of the gate's nftables set elements, so that the kernel never accepts packets for an address
+/// after the lease.
 ///
-/// A pure core. The kernel counts a timeout from when it carries the order out, in ticks of its own clock: less than one
-/// becomes one, and the last one is cut short.
+/// The kernel counts a timeout in ticks from the moment at which it commits the transaction. It rounds less than one
+/// tick up to one, and the last tick may be cut short.
 package struct GateTimeout: Sendable {
-    /// With longer ticks (Linux with HZ=100) a permit would take most of a lease.
+    /// The longest kernel tick for which permits are used. With a longer one (HZ=100), a permit would take up most of a
+    /// lease.
     private static let longestTick = Nanoseconds.milliseconds(5)
     private static let shortestPermit = Nanoseconds.milliseconds(4)
 
-    /// Of the kernel's clock.
+    /// The length of one kernel tick (jiffy).
     package let tick: Nanoseconds
-    /// How long a permit lasts at the most; nil where there are none. With one tick alone it could end at once.
+    /// The maximum lifetime of a permit, or nil if permits are not used. It spans at least two ticks, because a
+    /// one-tick timeout could expire immediately.
     package let permit: Nanoseconds?
-    /// How much before the end of a lease the kernel may stop letting an address in; nil where that is most of a lease.
+    /// How long before the lease expires the kernel may already close the gate. Nil if that would be most of a lease.
     package let earliness: Nanoseconds?
 
-    /// - Parameter tolerance: What handing over an order may take.
+    /// Creates the timeout calculator. `tolerance` is the time that submitting a transaction to the kernel may take.
     package init(tick: Nanoseconds, tolerance: Nanoseconds = .zero) {
         self.tick = tick
-        // The rest of a millisecond is lost, too.
+        // Timeouts are rounded down to whole milliseconds, which can cost up to one more.
         earliness = tick > Self.longestTick ? nil : tick + tolerance + .milliseconds(1)
         let ticks = Nanoseconds.milliseconds(UInt64((tick * 2).milliseconds.rounded(.up)))
         permit = tick > Self.longestTick ? nil : max(ticks, Self.shortestPermit)
     }
 
-    /// For an order that is carried out by `latest`, in milliseconds; nil when too little is left.
+    /// Returns the timeout for a transaction that the kernel commits no later than `latest`, or nil if less than a tick
+    /// remains until `end`.
     package func milliseconds(from latest: Instant, until end: Instant) -> UInt64? {
         end >= latest + tick ? (end - latest).count / 1_000_000 : nil
     }

@@ -2,28 +2,29 @@ import CLinux
 import Glibc
 import Posix
 
-/// The kernel's own fence: packets for a virtual address are dropped on arrival unless the address is alive, and it
-/// ceases to be when its lease ends, whether or not a process of ours still runs.
+/// Fences virtual addresses with nftables. The kernel drops inbound packets for an address unless it is in the `alive`
+/// set, whose elements expire with the lease even if no gwnode process is running.
 ///
-/// A timeout may end up to one tick of the kernel early, never late. But it counts from when the kernel carries the order
-/// out, and whoever else changes nf_tables may hold that up for any time. So an order that adds an element also deletes one
-/// that ends by itself, and is refused as a whole when that is gone: the former element of the address, or a *permit*.
+/// A timeout can expire up to one tick early but never late. However, it counts from when the kernel commits the
+/// transaction, and other nf_tables users can delay that indefinitely. So every transaction that adds an element also
+/// deletes a self-expiring one, and fails as a whole if that has expired. The deleted element is either the address's
+/// previous element or a short-lived *permit*.
 package struct KernelGate: ~Copyable {
-    /// How long handing a timeout to the kernel may take when an address is renewed; timeouts are shorter by it.
+    /// The time that submitting a renewal to the kernel may take. Timeouts are shortened by this amount.
     private static let tolerance = Nanoseconds.milliseconds(1)
     private static let attempts = 5
 
     private var table: NftablesTable
     private let timeouts = GateTimeout(tick: KernelGate.tick(), tolerance: tolerance)
-    /// Nil: not known, for another process may have left some.
+    /// The addresses behind the gate, or nil if they are unknown because an earlier process may have left some.
     private var virtual: Set<IPAddress>?
-    /// Those that were opened and not closed, and when the kernel has closed them at the latest.
+    /// The addresses for which the gate was opened, each with the latest time at which the kernel closes it again.
     private var alive: [IPAddress: Instant] = [:]
     private var permits: UInt32 = 0
     private static let holdMilliseconds: UInt64 = 1000
 
-    /// Closes the gate on `interface`: for the addresses that an earlier process guarded there, and for those that
-    /// `guardAddresses` names later. Fails where the kernel has no nf_tables or does not let us.
+    /// Creates a closed gate on `interface`. It covers the addresses that an earlier process gated there and those
+    /// passed to `setGatedAddresses` later. Throws if nf_tables is unavailable or not permitted.
     package static func closing(_ interface: String) throws(SystemError) -> KernelGate {
         var gate = KernelGate(table: try NftablesTable(table(of: interface), .netdev))
         do throws(SystemError) {
@@ -35,8 +36,8 @@ package struct KernelGate: ~Copyable {
             }
         } catch {
             guard error.code == EEXIST else { throw error }
-            // An address of an earlier process may still be on the machine, so its gate stays as it is: while rules are
-            // replaced, a packet can slip through.
+            // An address from an earlier process may still be assigned, so keep the existing rules. A packet could slip
+            // through while they are replaced.
             try gate.table.commit("close the gate of \(interface)") { batch in
                 batch.clear(.alive4)
                 batch.clear(.alive6)
@@ -46,7 +47,8 @@ package struct KernelGate: ~Copyable {
         return gate
     }
 
-    /// Some kernels take the gate's rules away with an interface that is deleted, and leave the rest.
+    /// Recreates the gate's chain and rules if they are missing. Some kernels delete them with the interface but keep
+    /// the table and sets.
     private mutating func hangIn(_ interface: String) throws(SystemError) {
         do throws(SystemError) {
             try table.commit("close the gate of \(interface)") { batch in
@@ -60,20 +62,20 @@ package struct KernelGate: ~Copyable {
 
     private init(table: consuming NftablesTable) { self.table = table }
 
-    /// Of this machine's kernel, a millisecond at the least: its coarse clock advances with each.
+    /// Returns the kernel's tick length, at least one millisecond, from the resolution of the coarse monotonic clock.
     package static func tick() -> Nanoseconds {
         var resolution = timespec()
         clock_getres(CLOCK_MONOTONIC_COARSE, &resolution)
         return max(Nanoseconds(UInt64(resolution.tv_nsec)), .milliseconds(1))
     }
 
-    /// See `GateTimeout`.
     package var earliness: Nanoseconds? { timeouts.earliness }
 
     package static func table(of interface: String) -> String { "gwnode-\(interface)" }
 
-    /// The addresses that arrive only while they are open. `keepingOthers`: beside those that are guarded already; to
-    /// be used while any of them may be on the machine, for a packet can slip through while a set is replaced.
+    /// Sets the addresses whose packets are dropped unless the gate is open for them. Pass `keepingOthers` to add to
+    /// the current set while any of its addresses may be assigned, because a packet can slip through while a set is
+    /// replaced.
     package mutating func guardAddresses(_ addresses: Set<IPAddress>, keepingOthers: Bool) throws(SystemError) {
         guard addresses != virtual else { return }
         try table.commit("guard addresses") { batch in
@@ -86,13 +88,14 @@ package struct KernelGate: ~Copyable {
         virtual = keepingOthers ? nil : addresses
     }
 
-    /// Lets packets for `addresses` in until `end`, the end of a lease that is valid now. False when the kernel did not
-    /// take that in time: nothing is let in for them until the next call.
+    /// Accepts packets for `addresses` until `end`, the expiry of a currently valid lease. Returns false if the kernel
+    /// did not commit the change in time; the addresses then stay closed until the next call.
     package mutating func open(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         if try renew(addresses, until: end) { return true }
         for attempt in 1...Self.attempts where Instant.now() < end {
             guard try begin(addresses, until: end) else { continue }
-            // What begins with a permit ends before the lease by as much as that may last.
+            // Opening with a permit shortens the timeout by the permit's lifetime. On the first attempt, renew to
+            // recover that time.
             if attempt > 1 { return true }
             if try renew(addresses, until: end) { return true }
         }
@@ -100,7 +103,8 @@ package struct KernelGate: ~Copyable {
         return false
     }
 
-    /// False when an address was not open any more, or the kernel took so long that it may let packets in after `end`.
+    /// Extends the timeouts of open addresses. Returns false if one had already closed, or if the commit took so long
+    /// that packets might be accepted after `end`.
     private mutating func renew(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
         guard addresses.allSatisfy({ alive[$0].map { $0 > now } ?? false }),
@@ -123,7 +127,8 @@ package struct KernelGate: ~Copyable {
         return done - now <= Self.tolerance
     }
 
-    /// Opens what is closed, or may be open for too long. False when it has to be tried again.
+    /// Opens the gate for addresses that are closed or may be open for too long. Returns false if the caller must
+    /// retry.
     private mutating func begin(_ addresses: [IPAddress], until end: Instant) throws(SystemError) -> Bool {
         let now = Instant.now()
         guard timeouts.milliseconds(from: now + (timeouts.permit ?? Self.tolerance), until: end) != nil else {
@@ -132,7 +137,7 @@ package struct KernelGate: ~Copyable {
         let permit = try addPermit()
         let latest = permit?.end ?? now + Self.tolerance
         guard let timeout = timeouts.milliseconds(from: latest, until: end) else { return false }
-        // The others stay open for as long as they would be.
+        // The sets are flushed below, so add the other open addresses again with their remaining time.
         var open = alive.compactMapValues { timeouts.milliseconds(from: latest, until: min($0, end)) }
         for address in addresses { open[address] = timeout }
         do throws(SystemError) {
@@ -145,7 +150,7 @@ package struct KernelGate: ~Copyable {
                 }
             }
         } catch {
-            // The permit has ended.
+            // ENOENT means that the permit expired before the kernel committed the transaction.
             guard error.code == ENOENT, permit != nil else { throw error }
             return false
         }
@@ -155,11 +160,12 @@ package struct KernelGate: ~Copyable {
         return permit != nil || done <= latest
     }
 
-    /// An element that lets nothing in and ends by itself; nil where the kernel's clock is too coarse for that.
+    /// Adds a permit: a short-lived set element that matches no packet and serves as a deadline for the next
+    /// transaction. Returns nil if the kernel tick is too coarse.
     private mutating func addPermit() throws(SystemError) -> (name: IPAddress, end: Instant)? {
         guard let duration = timeouts.permit else { return nil }
         permits = permits % 0xff_ffff + 1
-        // An address of "this network" (RFC 1122), to which no packet goes.
+        // The permit is an address in 0.0.0.0/8 ("this network", RFC 1122), to which no packet is sent.
         let name = IPAddress(v4: permits)
         try table.commit("prepare to open the gate") {
             $0.add(name, to: .alive4, timeoutMilliseconds: duration.count / 1_000_000)
@@ -167,7 +173,7 @@ package struct KernelGate: ~Copyable {
         return (name, .now() + duration)
     }
 
-    /// For a second, requests for new TCP connections to `addresses`, and to no others any more, are dropped.
+    /// Drops SYNs to `addresses` for one second, replacing any earlier block.
     package mutating func hold(_ addresses: Set<IPAddress>) throws(SystemError) {
         try table.commit("hold connections back") { batch in
             batch.clear(.held4)
@@ -183,23 +189,23 @@ package struct KernelGate: ~Copyable {
         do throws(SystemError) {
             try table.commit("close the gate") { $0.delete(address, from: .alive(address)) }
         } catch {
-            // It closed by itself.
+            // ENOENT means that the element has already expired.
             if error.code != ENOENT { throw error }
         }
     }
 
-    /// Lets in what arrives for `addresses`, which are the machine's own.
+    /// Removes `addresses` from the gate for good, because they are the machine's own.
     package mutating func free(_ addresses: Set<IPAddress>) throws(SystemError) {
         guard !addresses.isEmpty else { return }
         try table.commit("open the gate for good") { batch in
             for address in addresses {
-                // One that is not there can not be deleted.
+                // Add the element first, because deleting a missing element would fail the whole transaction.
                 batch.add(address, to: .virtual(address))
                 batch.delete(address, from: .virtual(address))
             }
         }
     }
 
-    /// Takes the gate away. Only for a machine that has none of the addresses any more.
+    /// Deletes the gate's nftables table. Call this only when none of the virtual addresses is assigned on the machine.
     package mutating func remove() throws(SystemError) { try table.commit("remove the gate") { $0.deleteTable() } }
 }

@@ -1,7 +1,7 @@
 import CLinux
 import Posix
 
-/// One attribute; numbers in it are big-endian, as nf_tables wants them.
+/// A netlink attribute of an nf_tables message. Numbers in its payload are big-endian, as nf_tables requires.
 struct NftablesAttribute {
     let type: UInt16
     let bytes: [UInt8]
@@ -39,7 +39,7 @@ struct NftablesAttribute {
     }
 }
 
-/// Expressions of a rule. Each loads register 1, or looks at it, or decides.
+/// The expressions of an nftables rule. Each one loads register 1, operates on it, or issues a verdict.
 extension [NftablesAttribute] {
     static var metaProtocol: [NftablesAttribute] {
         expression(
@@ -47,7 +47,7 @@ extension [NftablesAttribute] {
             [.number(NFTA_META_DREG, NFT_REG_1.rawValue), .number(NFTA_META_KEY, NFT_META_PROTOCOL.rawValue)])
     }
 
-    /// Bytes from the beginning of a header.
+    /// Loads `length` bytes, starting `offset` bytes into the given packet header.
     static func payload(
         _ header: nft_payload_bases = NFT_PAYLOAD_NETWORK_HEADER, offset: UInt32, length: UInt32
     ) -> [NftablesAttribute] {

@@ -1,15 +1,16 @@
 import CLinux
 import Posix
 
-/// The nf_tables messages (linux/netfilter/nf_tables.h) that the kernel gate takes, each a transaction that the kernel
-/// carries out as a whole or not at all.
+/// Builds a batch of nf_tables messages (linux/netfilter/nf_tables.h), which the kernel commits as one atomic
+/// transaction.
 ///
-/// All names live in one table.
+/// All chains and sets of a batch belong to one table.
 package struct NftablesBatch {
     package enum Family: Sendable {
-        /// Its chain sees what arrives on one interface before anything else of the machine does.
+        /// The table has an ingress chain, which sees the packets of one interface before the rest of the network stack
+        /// does.
         case netdev
-        /// Its chain sees what the machine itself sends.
+        /// The table has an output chain, which sees locally generated packets.
         case inet
 
         fileprivate var number: UInt8 {
@@ -27,15 +28,15 @@ package struct NftablesBatch {
         }
     }
 
-    /// A set of addresses of one IP version.
+    /// A named nftables set of IPv4 or IPv6 addresses.
     package enum AddressSet: String, Sendable {
-        /// The virtual addresses, held or not.
+        /// All virtual addresses, whether or not this node holds them.
         case virtual4, virtual6
-        /// Those that this machine may answer on, each until its timeout.
+        /// The addresses that this machine may serve, each until its element expires.
         case alive4, alive6
-        /// Those to which no new connection is let in, each until its timeout.
+        /// The addresses for which SYNs are dropped, each until its element expires.
         case held4, held6
-        /// Those from which no reset is sent, each until its timeout.
+        /// The addresses whose outgoing RSTs are dropped, each until its element expires.
         case muted4, muted6
 
         package static let ofGate: [AddressSet] = [.virtual4, .virtual6, .alive4, .alive6, .held4, .held6]
@@ -60,7 +61,7 @@ package struct NftablesBatch {
             }
         }
 
-        /// `nft` shows elements by it: its own numbers for ipv4_addr and ipv6_addr.
+        /// The key type by which the `nft` tool formats elements: its type numbers for ipv4_addr and ipv6_addr.
         fileprivate var displayType: UInt32 {
             switch self {
             case .virtual4, .alive4, .held4, .muted4: 7
@@ -69,14 +70,14 @@ package struct NftablesBatch {
         }
     }
 
-    /// Before any filter of the operator.
+    /// The hook priority, which is low enough to run before the operator's own filter chains.
     private static let priority: Int32 = -500
 
     private let table: String
     private let family: Family
     private var sequence: UInt32
     private var messages: [[UInt8]] = []
-    /// The sequence number of the first message after the batch's begin.
+    /// The sequence number of the first message after NFNL_MSG_BATCH_BEGIN.
     package let firstSequence: UInt32
 
     package init(table: String, _ family: Family, sequence: UInt32) {
@@ -87,26 +88,25 @@ package struct NftablesBatch {
         appendMarker(NFNL_MSG_BATCH_BEGIN)
     }
 
-    /// How many acknowledgements the kernel sends.
+    /// The number of messages that the kernel will acknowledge.
     package var messageCount: Int { messages.count - 1 }
 
-    /// The whole batch, for one `send`.
+    /// Ends the batch and returns its bytes, which must be passed to a single `send`.
     package consuming func finished() -> [UInt8] {
         appendMarker(NFNL_MSG_BATCH_END)
         return messages.flatMap(\.self)
     }
 
-    /// Refused with EEXIST when it is there already.
+    /// Creates the table. The batch fails with EEXIST if the table exists.
     package mutating func addTable() {
         append(NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL, [.string(NFTA_TABLE_NAME, table)])
     }
 
-    /// Adds it if it is not there.
     package mutating func keepTable() { append(NFT_MSG_NEWTABLE, NLM_F_CREATE, [.string(NFTA_TABLE_NAME, table)]) }
 
     package mutating func deleteTable() { append(NFT_MSG_DELTABLE, 0, [.string(NFTA_TABLE_NAME, table)]) }
 
-    /// Refused with EEXIST when it is there already.
+    /// Creates the ingress chain. The batch fails with EEXIST if the chain exists.
     package mutating func addIngressChain(on interface: String) {
         addChain(UInt32(NF_NETDEV_INGRESS.rawValue), NLM_F_EXCL, [.string(NFTA_HOOK_DEV, interface)])
     }
@@ -155,14 +155,14 @@ package struct NftablesBatch {
         append(NFT_MSG_DELSETELEM, 0, elements([.value(NFTA_SET_ELEM_KEY, address.networkBytes)], of: set))
     }
 
-    /// Removes all elements.
     package mutating func clear(_ set: AddressSet) {
         append(
             NFT_MSG_DELSETELEM, 0,
             [.string(NFTA_SET_ELEM_LIST_TABLE, table), .string(NFTA_SET_ELEM_LIST_SET, set.rawValue)])
     }
 
-    /// Drops packets to a virtual address that is not alive: IP, and the questions of ARP and neighbour discovery.
+    /// Adds rules that drop IP packets, ARP packets and neighbour solicitations for a virtual address that is not in
+    /// the `alive` set, and SYNs for blocked addresses.
     package mutating func addGateRules() {
         let arpTarget: (offset: UInt32, length: UInt32) = (24, 4)
         let ipv4Destination: (offset: UInt32, length: UInt32) = (16, 4)
@@ -170,7 +170,8 @@ package struct NftablesBatch {
         addRule(protocolNumber: UInt16(ETH_P_ARP), field: arpTarget, .virtual4, .alive4)
         addRule(protocolNumber: UInt16(ETH_P_IP), field: ipv4Destination, .virtual4, .alive4)
         addRule(protocolNumber: UInt16(ETH_P_IPV6), field: ipv6Destination, .virtual6, .alive6)
-        // A neighbour solicitation (RFC 4861, section 4.3) goes to a group; the address is in its body.
+        // A neighbour solicitation (RFC 4861, section 4.3) is sent to a multicast group, so match the target address in
+        // its body.
         let icmpv6: [NftablesAttribute] = .payload(offset: 6, length: 1) + .compare([58])
         let solicitation: [NftablesAttribute] = .payload(offset: 40, length: 1) + .compare([135])
         addRule(
@@ -188,7 +189,6 @@ package struct NftablesBatch {
         addRule(protocolNumber: protocolNumber, conditions + address + isForeign + .drop)
     }
 
-    /// Drops TCP segments with SYN and without ACK.
     private mutating func addHoldRule(
         protocolNumber: UInt16, transportAt place: UInt32, field: (offset: UInt32, length: UInt32),
         _ held: AddressSet
@@ -197,7 +197,7 @@ package struct NftablesBatch {
             protocolNumber: protocolNumber, transportAt: place, field: field, held, flags: 0x02, among: 0x12)
     }
 
-    /// Drops resets from muted addresses.
+    /// Adds rules that drop outgoing RSTs whose source address is in a `muted` set.
     package mutating func addMuteRules() {
         let reset: UInt8 = 0x04
         addSegmentRule(
@@ -206,7 +206,8 @@ package struct NftablesBatch {
             protocolNumber: UInt16(ETH_P_IPV6), transportAt: 6, field: (8, 16), .muted6, flags: reset, among: reset)
     }
 
-    /// Drops TCP segments with these of some flags, whose address in `field` is in the set.
+    /// Adds a rule that drops TCP segments whose address at `field` is in the set and whose flags, after masking, equal
+    /// `flags`.
     private mutating func addSegmentRule(
         protocolNumber: UInt16, transportAt place: UInt32, field: (offset: UInt32, length: UInt32), _ set: AddressSet,
         flags: UInt8, among mask: UInt8

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// A table of nf_tables, and the kernel's answers about it.
+/// Commits transactions on one nf_tables table through a netfilter netlink socket.
 struct NftablesTable: ~Copyable {
     private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
 
@@ -11,7 +11,7 @@ struct NftablesTable: ~Copyable {
     private let family: NftablesBatch.Family
     private var sequence: UInt32 = 0
 
-    /// Changes nothing yet. Fails where the kernel has no nf_tables.
+    /// Opens the netlink socket without creating the table. Throws if the kernel has no nf_tables.
     init(_ name: String, _ family: NftablesBatch.Family) throws(SystemError) {
         let raw = Glibc.socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_NETFILTER)
         guard raw >= 0 else { throw SystemError("open a netfilter socket") }
@@ -22,10 +22,10 @@ struct NftablesTable: ~Copyable {
         self.family = family
     }
 
-    /// As long as this lives.
+    /// The netlink socket's descriptor, which is valid for the lifetime of this value.
     var socket: Int32 { descriptor.raw }
 
-    /// Has the kernel carry out what `fill` puts into the batch, as a whole or not at all.
+    /// Commits the messages that `fill` adds to the batch as one atomic transaction.
     mutating func commit(_ operation: String, _ fill: (inout NftablesBatch) -> Void) throws(SystemError) {
         var batch = NftablesBatch(table: name, family, sequence: sequence)
         fill(&batch)
@@ -41,13 +41,14 @@ struct NftablesTable: ~Copyable {
         try expectAcknowledgements(operation, first: first, count: count)
     }
 
-    /// The kernel acknowledges each message of a batch, and a refused one refuses the whole batch.
+    /// Waits for the kernel to acknowledge each message of a batch. An error for one message aborts the whole batch.
     private borrowing func expectAcknowledgements(_ operation: String, first: UInt32, count: Int) throws(SystemError) {
         var left = count
         while left > 0 {
             for event in try receive(operation) {
                 guard case .acknowledgement(let sequence, let code) = event else { continue }
-                // A refusal of the batch as such carries the number of its beginning.
+                // An error for the batch as a whole carries the sequence number of NFNL_MSG_BATCH_BEGIN, so accept that
+                // number too.
                 guard sequence &- (first &- 1) <= UInt32(count) else { continue }
                 if code != 0 {
                     drain()
@@ -66,7 +67,7 @@ struct NftablesTable: ~Copyable {
         }
     }
 
-    /// Answers to an earlier batch that was given up.
+    /// Discards leftover responses to an earlier batch that failed or timed out.
     private borrowing func drain() {
         while (try? receive("drain", flags: Int32(MSG_DONTWAIT))) != nil {}
     }

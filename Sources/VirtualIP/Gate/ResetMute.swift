@@ -1,19 +1,19 @@
 import Posix
 import Synchronization
 
-/// Keeps this machine's kernel from resetting connections that it does not know yet, because they are still on their way
-/// from another machine whose addresses it has already: rules on what the machine sends, for addresses in sets whose
-/// elements end by themselves.
+/// Drops outgoing TCP RSTs, so that the kernel does not reset connections that have not been restored yet after their
+/// address moved here. It uses nftables output rules with self-expiring set elements.
 ///
-/// Table, rules and socket stay, and only elements come and go. To take a chain away, or to close a socket, the kernel
-/// waits for up to tens of milliseconds under the lock that the renewal of the gate needs, and leases run out.
+/// Only the set elements change; the table, rules and socket are permanent. Deleting a chain or closing the socket
+/// holds the nf_tables lock for up to tens of milliseconds, which would delay the gate's renewal and let leases expire.
 package final class ResetMute: Sendable {
-    /// As long as this lives. Another process that has it too keeps the kernel from closing it, and so from holding up the
-    /// end of this one.
+    /// The netfilter socket, which is valid for the filter's lifetime. If another process holds a duplicate, this
+    /// process exits without waiting for the kernel's slow close.
     let socket: Int32
     private let table: Mutex<NftablesTable>
 
-    /// Takes over what an earlier process left. Fails where the kernel has no nf_tables or does not let us.
+    /// Sets up the table and rules, reusing those of an earlier process. Throws if nf_tables is unavailable or not
+    /// permitted.
     package init(interface: String) throws(SystemError) {
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet)
         try table.commit("prepare the mute of resets") { batch in
@@ -27,7 +27,7 @@ package final class ResetMute: Sendable {
         self.table = Mutex(table)
     }
 
-    /// Of these addresses, and no others any more. Ends by itself after `limit`.
+    /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.
     package func begin(_ addresses: [IPAddress], for limit: Nanoseconds) throws(SystemError) {
         try table.withLock { table throws(SystemError) in
             try table.commit("mute resets") { batch in

@@ -2,23 +2,26 @@ import CLinux
 import Glibc
 import Posix
 
-/// A name that one process of a network namespace has at a time: an abstract Unix address, which the kernel frees with
-/// the last descriptor of it, however its owner ends. Others can ask which process that is.
+/// A lock that one process per network namespace can hold, implemented by binding an abstract Unix socket. The kernel
+/// releases it when its last descriptor closes, however the owner exits. Other processes identify the owner by
+/// connecting.
 ///
-/// Any user can take such an address. One that may not keep addresses itself (`NameOwner`) holds up nobody for longer than
-/// `patience`: after that, the name is taken with something random behind it, and whoever looks for its owner finds both.
+/// Any user can bind an abstract address, so an owner that may not manage addresses (see `LockOwner`) delays others
+/// only until their timeout. The lock is then bound with a random suffix, and owner lookups check both names.
 struct ExclusiveName: ~Copyable {
-    /// Of those who asked for the owner and were not dismissed; whoever asks beyond them learns nothing.
+    /// The maximum number of pending connections from processes that query the owner. Further queries fail until
+    /// `drainOwnerQueries` runs.
     private static let questions: Int32 = 4096
-    /// What a process that was ended may take until its name is free.
+    /// How long a terminated process may take to release the lock.
     static let patience = Nanoseconds.seconds(2)
     private static let retryMilliseconds: ClosedRange<Int32> = 3...7
-    /// Between the name and what is random; no interface has it in its name.
+    /// Separates the lock's name from a random suffix. Interface names cannot contain this character.
     private static let separator = ":"
 
     private let descriptor: FileDescriptor
 
-    /// Nil when another one of us has it.
+    /// Tries once to acquire the lock. Returns nil if a trusted process holds it, or if an untrusted one does and is
+    /// not to be bypassed.
     init?(_ name: String, passingOver strangers: Bool = false) {
         var full = name
         var taken = Self.socket(boundTo: full)
@@ -27,13 +30,15 @@ struct ExclusiveName: ~Copyable {
             taken = Self.socket(boundTo: full)
         }
         guard let socket = taken.take(), listen(socket.raw, Self.questions) == 0 else { return nil }
-        // Of two that come at the same moment, under two names, at least one finds the other.
+        // If two processes bind different variants of the name at the same time, at least one of them sees the other
+        // here.
         let others = Self.variants(of: name).filter { $0 != full }
         if others.contains(where: { Self.owner(ofExactly: $0) != nil }) { return nil }
         descriptor = socket
     }
 
-    /// Waits for an owner that is about to end; nil when another one of us still has it after `patience`.
+    /// Acquires the lock, waiting for an owner that is about to exit. Returns nil if a trusted process still holds it
+    /// after `timeout`.
     init?(_ name: String, patience: Nanoseconds) {
         let deadline = Instant.now() + patience
         while true {
@@ -47,7 +52,8 @@ struct ExclusiveName: ~Copyable {
         }
     }
 
-    /// Goes on with what another process had. From now on this one is the owner that others are told of.
+    /// Adopts a lock that another process passed on. Calling listen(2) again makes this process the owner that others
+    /// see.
     init(adopting raw: Int32) {
         descriptor = FileDescriptor(owning: raw)
         _ = listen(raw, Self.questions)
@@ -55,7 +61,7 @@ struct ExclusiveName: ~Copyable {
 
     var raw: Int32 { descriptor.raw }
 
-    /// Lets those go who have asked.
+    /// Accepts and closes the connections of processes that queried the owner, which frees the listen backlog.
     borrowing func dismissQuestions() {
         while true {
             let raw = clinux_accept(descriptor.raw, nil, nil)
@@ -64,7 +70,7 @@ struct ExclusiveName: ~Copyable {
         }
     }
 
-    /// The one of us that has `name`; nil when nobody has it, or a stranger.
+    /// Returns the trusted process that holds the lock `name`, or nil if the lock is free or its owner is untrusted.
     static func owner(of name: String) -> NameOwner? {
         owner(ofExactly: name) ?? variants(of: name).lazy.compactMap { owner(ofExactly: $0) }.first
     }
@@ -76,12 +82,12 @@ struct ExclusiveName: ~Copyable {
         return owner
     }
 
-    /// For who finds a stranger at `name`.
+    /// Returns `name` with a random suffix, for use when an untrusted process has bound `name`.
     static func variant(of name: String) -> String {
         "\(name)\(separator)\(String(UInt64.random(in: 0 ... .max), radix: 16))"
     }
 
-    /// Such names that are taken at the moment, by whomever.
+    /// Returns the suffixed variants of `name` that any process has currently bound, according to /proc/self/net/unix.
     static func variants(of name: String) -> [String] {
         guard let table = try? readFile("/proc/self/net/unix", limit: 64 << 20) else { return [] }
         let prefix = Array("@\(name)\(separator)".utf8)

@@ -2,13 +2,14 @@ import CLinux
 import Glibc
 import Posix
 
-/// One end of the connection between a gateway and its guard: datagrams in order, and an end when the other side dies.
+/// One end of the SOCK_SEQPACKET connection between a gateway and its guard. It delivers datagrams in order and signals
+/// EOF when the peer dies.
 package final class GuardChannel: Sendable {
     private let descriptor: FileDescriptor
 
     package init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
 
-    /// Two connected ends, both close-on-exec.
+    /// Creates a connected socket pair with close-on-exec set on both ends.
     package static func pair() throws(SystemError) -> (gateway: Int32, guard: Int32) {
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
@@ -18,8 +19,8 @@ package final class GuardChannel: Sendable {
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Passes copies of `descriptors` along, at most `CLINUX_PASSED`. False when the other side is gone or does not read;
-    /// never waits.
+    /// Sends a datagram without blocking, and passes up to `CLINUX_PASSED` descriptors with SCM_RIGHTS. Returns false
+    /// if the peer is gone or its buffer is full.
     package func send(_ bytes: [UInt8], passing descriptors: [Int32] = []) -> Bool {
         retryingOnInterrupt {
             clinux_send_passing(descriptor.raw, bytes, bytes.count, descriptors, descriptors.count)
@@ -27,7 +28,7 @@ package final class GuardChannel: Sendable {
     }
 
     package enum Arrival {
-        /// With the descriptors that were passed along, which are the receiver's now.
+        /// A datagram and the descriptors that were passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
         case nothing
         case end

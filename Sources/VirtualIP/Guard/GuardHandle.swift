@@ -2,10 +2,10 @@ import CLinux
 import Glibc
 import Posix
 
-/// A guard's process.
+/// A handle for signalling the guard process and waiting for its exit.
 enum GuardHandle: Sendable {
     case child(ChildProcess)
-    /// Started by a former process of this node.
+    /// A guard that the previous process of this node started before an upgrade.
     case adopted(ProcessHandle)
 
     func signal(_ number: Int32) {
@@ -15,7 +15,7 @@ enum GuardHandle: Sendable {
         }
     }
 
-    /// Of the kernel's handle on the process; nil when there is none.
+    /// A new pidfd for the guard process, which the caller must close, or nil if none can be opened.
     var copiedDescriptor: Int32? {
         let raw: Int32
         switch self {
@@ -25,8 +25,8 @@ enum GuardHandle: Sendable {
         return raw >= 0 ? raw : nil
     }
 
-    /// How it ended. A guard that lost its gateway has little left to do; one that does not end within `limit` is stopped
-    /// or hangs, and is killed.
+    /// Waits for the guard to exit and describes its exit status. A guard without a gateway has little left to do, so
+    /// one that outlasts `timeout` is stopped or hung, and is killed.
     func awaitEnd(_ limit: Nanoseconds) -> String {
         let deadline = Instant.now() + limit
         switch self {

@@ -1,5 +1,5 @@
-/// Which process a guard is, and of which version its program. It may be older than its gateway's: an upgrade leaves the
-/// guard as it is.
+/// The PID and program version of a guard process. The version may be older than the gateway's, because an upgrade does
+/// not restart the guard.
 package struct GuardIdentity: Codable, Equatable, Sendable {
     package static let versionBytes = 64
 

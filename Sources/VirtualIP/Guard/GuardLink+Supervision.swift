@@ -4,11 +4,10 @@ import Posix
 import Raft
 import Synchronization
 
-/// The thread that listens to the guard, and starts it again when it has ended.
+/// The supervisor thread, which reads the guard's reports and restarts the guard when it exits.
 extension GuardLink {
-    /// The body of the thread.
     func supervise() {
-        // A report that is read late passes for one that was not made.
+        // Run at high priority, because a report that is read late looks like an unresponsive guard.
         ThreadPriority.raise()
         var pause = Self.shortestPause
         while true {
@@ -27,7 +26,8 @@ extension GuardLink {
         }
     }
 
-    /// False when it failed; true when a guard runs, or none is wanted any more.
+    /// Waits for `delay` and starts a guard. Returns true if one is running or no longer needed, and false if the start
+    /// failed.
     private func tryStart(after pause: Nanoseconds) -> Bool {
         _ = poll(nil, 0, Int32(pause.milliseconds))
         if state.withLock({ $0.isStopping }) { return true }
@@ -41,7 +41,7 @@ extension GuardLink {
         }
     }
 
-    /// Until the guard ends.
+    /// Processes the guard's reports until the guard exits or is handed to a new process.
     private func readReports() {
         let (channel, claim) = state.withLock { ($0.channel, $0.claim) }
         guard let channel, let claim else { return }
@@ -64,7 +64,8 @@ extension GuardLink {
         }
     }
 
-    /// Takes off what a guard that ended has left; how it ended, nil when it was to end.
+    /// Removes the addresses that an exited guard left behind. Returns the guard's exit status, or nil if it was asked
+    /// to stop.
     private func clearUp() -> String? {
         custody?.end()
         let end = state.withLock { $0.process }.map { $0.awaitEnd(Self.endLimit) }
@@ -99,8 +100,8 @@ extension GuardLink {
         }
     }
 
-    /// The next report, nil when the guard has ended, the time is over, or `event` is signalled. Who asks whose the
-    /// interface is may go meanwhile.
+    /// Returns the guard's next report, or nil if the guard exits, the deadline passes or `event` is signalled. While
+    /// it waits, it drains owner queries on the interface lock.
     static func next(
         _ raw: Int32, until deadline: Instant, orWhen event: Int32 = -1, for claim: InterfaceClaim? = nil
     ) -> GuardReport? {

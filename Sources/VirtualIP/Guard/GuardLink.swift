@@ -4,27 +4,26 @@ import Posix
 import Raft
 import Synchronization
 
-/// The guard's process and the connection to it: starts it, starts it again when it ends, and keeps what it last said.
+/// Starts the guard process, restarts it when it exits, sends it commands and caches its latest report.
 final class GuardLink: Sendable {
-    /// What is known of the guard.
+    /// The gateway's current knowledge of its guard process.
     struct View: Sendable {
-        /// Nil while no guard runs.
+        /// The guard's latest reported state, or nil while no guard is running.
         var state: GuardReport.State?
-        /// The same.
+        /// The guard's PID and version, or nil while no guard is running.
         var identity: GuardIdentity?
-        /// What it can not hold.
+        /// The addresses that the guard failed to claim.
         var refused: Set<IPAddress> = []
-        /// What the guard asked for since the last `takeView`.
+        /// The resignation that the guard has requested since the last `takeView`, if any.
         var resignation: VirtualIPClaim.Reason?
-        /// Of the last order.
         var sequence: UInt64 = 0
-        /// When the oldest order that waits for its confirmation was given.
+        /// The time at which the oldest command that the guard has not confirmed was sent.
         var unconfirmedSince: Instant?
-        /// A guard ended that had been given leases through this term.
+        /// The highest term in which a guard exited while it had a lease.
         var lostThrough = Term.zero
-        /// A guard was started that has not been given a lease yet.
+        /// Whether a newly started or adopted guard has yet to be sent the current lease.
         var needsLease = false
-        /// Without a guard: nothing that it held is left on the machine.
+        /// Whether all addresses of the last guard have been removed. Meaningful only while no guard is running.
         var isCleared = true
     }
 
@@ -37,20 +36,21 @@ final class GuardLink: Sendable {
         var isShuttingDown = false
         var onHold = ArrivalHold.nothing
         var heldBack: [IPAddress] = []
-        /// Nil before the first configuration: what an earlier gateway left stays fenced until then.
+        /// The configured addresses. Nil until the first configuration, so that addresses left by an earlier gateway
+        /// stay fenced until then.
         var addresses: [IPAddress]?
         var witnesses: Witnesses?
         var isStopping = false
-        /// What an adopted guard is to get with its first order: until there is one, it holds the addresses by the last one
-        /// of the former process.
+        /// The descriptors to pass to an adopted guard with the first command. Until then, the guard follows the old
+        /// process's last command.
         var undelivered: [Int32] = []
-        /// Another process of this node goes on with the guard.
+        /// Whether the new process of an upgrade takes over the guard.
         var isLeft = false
-        /// Nil once that has it.
+        /// The lock on the interface, or nil once it has been handed to the new process of an upgrade.
         var claim: InterfaceClaim?
     }
 
-    /// How long a guard may take to be ready: it may have to wait for a former one.
+    /// How long a new guard may take to become ready. It may have to wait for its predecessor to exit.
     private static let startLimit = Nanoseconds.seconds(5)
     static let endLimit = Nanoseconds.seconds(2)
     static let shortestPause = Nanoseconds.milliseconds(20)
@@ -62,10 +62,11 @@ final class GuardLink: Sendable {
     let noteTroubles: @Sendable ([AddressTrouble]) -> Void
     let state = Mutex(State())
     private let thread = Mutex<Posix.Thread?>(nil)
-    /// Ends the reading of reports.
+    /// Stops the supervisor thread from reading reports when the guard is handed to a new process.
     let isPassing: WakeEvent
 
-    /// Returns when the guard is ready. `custody` is offered to each guard. `noteTroubles` is called on the link's thread.
+    /// Starts a guard and returns once it is ready. Every guard is connected to `descriptorStore`. `onProblemsChanged`
+    /// runs on the supervisor thread.
     init(
         interface: String, claim: InterfaceClaim, custody: Custody?, onChange: @escaping @Sendable () -> Void,
         noteTroubles: @escaping @Sendable ([AddressTrouble]) -> Void
@@ -158,8 +159,8 @@ final class GuardLink: Sendable {
         }
     }
 
-    /// Whether the interface is well, while the guard says that it has no carrier. A guard of an earlier program does not
-    /// follow one that was deleted and made again.
+    /// Returns whether the interface is up although an adopted guard reported a lost carrier. Guards of older versions
+    /// do not reattach to a recreated interface.
     func isStale() -> Bool {
         guard case .adopted = state.withLock({ $0.process }), var socket = try? NetlinkSocket() else { return false }
         return (try? socket.isUp(interface: if_nametoindex(interface))) == true
@@ -170,7 +171,7 @@ final class GuardLink: Sendable {
         noteTroubles(troubles)
     }
 
-    /// Kills the guard; another one is started.
+    /// Kills the guard, after which the supervisor thread starts a new one.
     func replaceGuard(_ reason: String) {
         Log.error("vip: the guard process \(reason); restarting it")
         state.withLock { state in
@@ -179,7 +180,7 @@ final class GuardLink: Sendable {
         }
     }
 
-    /// Lets the guard give everything up and end, and waits for that.
+    /// Closes the channel, which makes the guard release all addresses and exit, and waits for the exit.
     func stop() {
         let isLeft = state.withLock { state -> Bool in
             if state.isLeft { return true }
@@ -201,7 +202,7 @@ final class GuardLink: Sendable {
             guard let channel = state.channel, let process = state.process, let known = state.view.state,
                 let identity = state.view.identity, let claim = state.claim, let descriptor = process.copiedDescriptor
             else { return nil }
-            // A copy here would outlive the next process.
+            // Close this process's descriptors, which could otherwise outlive the new process.
             defer {
                 state.channel = nil
                 state.claim = nil
@@ -226,11 +227,10 @@ final class GuardLink: Sendable {
         }
         guard let isSent = state.channel?.send(order.encoded(), passing: passed) else { return }
         if state.view.unconfirmedSince == nil { state.view.unconfirmedSince = .now() }
-        // Its mailbox is full or closed: it can not go on from what it missed.
+        // The guard's socket is full or closed. A guard cannot recover from a missed command, so kill it.
         if !isSent { state.process?.signal(SIGKILL) }
     }
 
-    /// Starts a guard and waits for its first report.
     func start() throws(VirtualIPError) {
         let process: ChildProcess
         let channel: GuardChannel
@@ -238,7 +238,7 @@ final class GuardLink: Sendable {
             let ends = try GuardChannel.pair()
             channel = GuardChannel(owning: ends.gateway)
             let far = FileDescriptor(owning: ends.guard)
-            // Of the program that runs here, also when another one lies in its place by now.
+            // Start the guard from the running executable, even if an upgrade has replaced the file on disk.
             let program = executablePath() ?? ""
             process = try ChildProcess(program, [GuardProcess.command, interface], input: far.raw)
         } catch { throw VirtualIPError("cannot start the guard process: \(error)", cure: error.cure) }
@@ -275,7 +275,8 @@ final class GuardLink: Sendable {
             "the guard process ended before it was ready: \(process.wait())", cure: "see the previous messages")
     }
 
-    /// What the guard needs to hold connections; nil where it is not to.
+    /// Connects the descriptor store to a new guard and returns the guard's endpoint, or nil if the store is disabled
+    /// or fails.
     private func beginCustody() -> GuardEnd? {
         do throws(SystemError) { return try custody?.begin() } catch {
             Log.warning("vip: open connections will not survive if this process is killed: \(error)")

@@ -1,12 +1,12 @@
 import Glibc
 import Posix
 
-/// One guard at a time works on an interface: two would undo each other's work.
+/// Ensures that only one guard manages an interface at a time, because two would undo each other's changes.
 package struct GuardLock: ~Copyable {
     private let name: ExclusiveName
 
-    /// Waits for the guard of a gateway that ended just now. One that does not end, because it is stopped, is killed, if
-    /// `gateway` is the one to which the interface belongs: nobody is served by another guard then.
+    /// Acquires the lock, waiting for the guard of a gateway that has just exited. If that guard does not exit (for
+    /// example, it is stopped) and `gateway` owns the interface, the guard serves no gateway and is killed.
     package init(
         interface: String, gateway: pid_t, patience: Nanoseconds = ExclusiveName.patience
     ) throws(VirtualIPError) {
@@ -17,7 +17,7 @@ package struct GuardLock: ~Copyable {
         }
         let owner = ExclusiveName.owner(of: key)
         guard let owner, owner.pid > 0, InterfaceClaim.owner(of: interface) == gateway,
-            // From here on the process is meant, whoever gets its number later.
+            // The pidfd pins the process, so PID reuse cannot redirect the signal.
             let process = ProcessHandle(pid: owner.pid), owner.isGuard(of: interface),
             ExclusiveName.owner(of: key) == owner
         else { throw Self.refusal(of: interface, owner) }

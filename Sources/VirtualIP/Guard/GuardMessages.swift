@@ -1,24 +1,24 @@
 import Posix
 import Raft
 
-/// What the gateway tells its guard: always everything that has changed, numbered, each in one datagram.
+/// A numbered message from the gateway to its guard. Each one fits in a datagram and contains everything that has
+/// changed.
 package struct GuardOrder: Equatable, Sendable {
-    /// Of orders and reports, raised with every change of them: a guard outlives the gateway that started it when that
-    /// one is upgraded.
+    /// The version of the protocol between gateway and guard. Increment it with every change to commands or reports,
+    /// because a guard outlives its gateway across an upgrade.
     package static let version: UInt8 = 3
 
     package var sequence: UInt64
-    /// Nil when nothing may be held.
+    /// The lease under which the guard may hold addresses, or nil if it must hold none.
     package var lease: Lease?
     package var isShuttingDown: Bool
     package var share: AddressShare
-    /// What is kept back because a planned move is near.
+    /// The inbound traffic to block ahead of a planned move.
     package var onHold: ArrivalHold
-    /// For which addresses.
     package var heldBack: [IPAddress]
-    /// The addresses to be held, present when they changed.
+    /// The configured virtual addresses, or nil if they have not changed.
     package var addresses: [IPAddress]?
-    /// Whom to tell of a release, present when it changed.
+    /// The nodes to notify of a release, or nil if they have not changed.
     package var witnesses: Witnesses?
 
     package init(
@@ -38,7 +38,6 @@ package struct GuardOrder: Equatable, Sendable {
 
     package enum Limit {
         package static let witnesses = 64
-        /// Of one datagram.
         package static let bytes = 4096
     }
 
@@ -91,9 +90,9 @@ package struct GuardOrder: Equatable, Sendable {
     }
 }
 
-/// The other nodes, as a guard tells them of a release.
+/// The nodes to which a guard sends release notices, with the sender's ID and signing key.
 package struct Witnesses: Equatable, Sendable {
-    /// Who tells.
+    /// The ID of the node that sends the notices.
     package var node: NodeID
     package var key: NoticeKey
     package var peers: [SocketAddress]
@@ -105,27 +104,26 @@ package struct Witnesses: Equatable, Sendable {
     }
 }
 
-/// What the guard says at its start, after each order, and whenever something changes.
+/// A message from the guard to its gateway, sent at startup, after each command and whenever the guard's state changes.
 package enum GuardReport: Equatable, Sendable {
-    /// Comes first: what the guard speaks, as `GuardOrder.version` counts, and of which version its program is.
+    /// The guard's first message, with its protocol version (see `GuardCommand.version`) and its program version.
     case introduction(speaks: UInt8, version: String)
     case state(State)
-    /// The guard can do nothing on this machine, and ends.
+    /// The guard cannot run on this machine and exits.
     case refused(what: String, cure: String)
-    /// Whenever they change. Earlier programs pass over it.
+    /// The current address problems, sent whenever they change. Older gateways ignore this report.
     case troubles([AddressTrouble])
 
     package struct State: Equatable, Sendable {
-        /// Of the last order that was carried out.
+        /// The sequence number of the last command that the guard executed.
         package var sequence: UInt64
         package var fence: Fence
         package var held: [IPAddress]
-        /// When the lease ends by which they are held, as far as the guard has been told.
+        /// The expiry of the latest lease that the guard has received.
         package var holdsUntil: Instant
-        /// Given up, and not off the machine yet.
         package var stuck: [IPAddress]
         package var onHold: ArrivalHold
-        /// Set when the gateway should give up leadership.
+        /// The reason why the gateway should give up leadership, or nil if it should not.
         package var resignation: VirtualIPClaim.Reason?
 
         package init(
@@ -146,7 +144,7 @@ package enum GuardReport: Equatable, Sendable {
 
     private static let textLimit = 1000
 
-    /// The introduction stays the same whatever else changes, so that it can always be read.
+    /// Encodes the report. The format of the handshake must never change, so that every version can read it.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         switch self {
@@ -193,7 +191,7 @@ package enum GuardReport: Equatable, Sendable {
                     sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil, stuck: stuck,
                     onHold: onHold, resignation: resignation))
         case 2:
-            // A replacement character is longer than the byte that it stands for.
+            // Truncation can produce U+FFFD, which is up to three times as long as the bytes that it replaces.
             let limit = Self.textLimit * 3
             self = .refused(
                 what: try reader.readText("what", limit: limit), cure: try reader.readText("cure", limit: limit))
@@ -246,7 +244,8 @@ extension BinaryReader {
         }
     }
 
-    /// What is held may be on its way out while as many others are configured.
+    /// Reads a list of addresses. The limit is twice the configured maximum, because old addresses may still be on the
+    /// machine while new ones are configured.
     mutating func readAddresses(_ what: String) throws(DecodingFault) -> [IPAddress] {
         try readList(what, limit: 2 * VirtualIPClaim.addressLimit) {
             reader throws(DecodingFault) in try reader.readAddress()

@@ -3,18 +3,19 @@ import Glibc
 import Posix
 import Raft
 
-/// `gwnode guard`: the process that alone touches the virtual addresses of a gateway, so that the gateway's death,
-/// pause or overload can not keep them on the machine. It reads no file, writes none, and lives as long as its gateway.
+/// The entry point of `gwnode guard`, the only process that changes a gateway's virtual addresses. It removes them even
+/// if the gateway dies, is paused or is overloaded. It reads and writes no files, and lives as long as its gateway.
 package enum GuardProcess {
-    /// The first argument of the program; the interface is the second.
+    /// The first command-line argument of a guard process. The second is the interface.
     package static let command = "guard"
 
     private static let fifoPriority: Int32 = 20
     private static let nice: Int32 = -20
 
-    /// Serves the gateway at the other end of standard input; returns when that has ended and the addresses are gone.
+    /// Serves the gateway that is connected to standard input. Returns the exit status once the gateway has exited and
+    /// the addresses are removed.
     package static func run(interface: String, version: String) -> Int32 {
-        // Whoever stops the gateway's service signals this process too; it has to outlive the gateway.
+        // Stopping the gateway's service also signals the guard, which must outlive the gateway.
         for number in [SIGTERM, SIGINT, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2, SIGPIPE] { _ = signal(number, SIG_IGN) }
         Log.inheritFormat()
         let channel = GuardChannel(owning: STDIN_FILENO)
@@ -23,7 +24,7 @@ package enum GuardProcess {
         do throws(VirtualIPError) {
             let lock = try GuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
             let orphans = try guardAddresses(of: interface, channel)
-            // From here on another guard may work on the interface.
+            // Release the lock so that another guard can manage the interface while this one hands over the orphans.
             _ = consume lock
             orphans?.wait()
             return 0
@@ -33,11 +34,11 @@ package enum GuardProcess {
         }
     }
 
-    /// Returns when they are gone, and nothing of the guard touches the interface any more.
+    /// Runs the guard session. Returns once the addresses are removed and this guard no longer touches the interface.
     private static func guardAddresses(
         of interface: String, _ channel: GuardChannel
     ) throws(VirtualIPError) -> OrphanedConnections? {
-        // Before the session, whose threads inherit it.
+        // Raise the priority first, so that the session's threads inherit it.
         takePriority()
         return try GuardSession(interface: interface, channel).serve()
     }

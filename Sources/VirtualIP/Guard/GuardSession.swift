@@ -3,12 +3,13 @@ import Glibc
 import Posix
 import Raft
 
-/// One gateway's guard at work.
+/// The guard's event loop. It executes one gateway's commands and releases the addresses when the lease expires or the
+/// gateway exits.
 final class GuardSession {
-    /// The kernel closes what a process had one by one and frees its memory first, so its lease may run out before it is
-    /// known to have ended.
+    /// How long after the lease's expiry a gateway's exit still preserves its connections. The kernel frees a process's
+    /// memory before it closes the descriptors, so the guard may notice the exit late.
     private static let endingLimit = Nanoseconds.seconds(1)
-    /// How long addresses that can not be removed are tried once the gateway is gone.
+    /// How long the guard keeps trying to remove addresses after the gateway has exited.
     private static let patience = Nanoseconds.seconds(10)
 
     private let interface: String
@@ -21,18 +22,18 @@ final class GuardSession {
     private var witnesses: Witnesses?
     private var schedule = NoticeSchedule()
     private var goneSince: Instant?
-    /// Not told yet, because the gateway did not read.
+    /// A resignation request that has not been reported yet, because the gateway's socket was full.
     private var resignation: VirtualIPClaim.Reason?
     private var owesReport = true
     private var toldTroubles: [AddressTrouble] = []
     private let notices: NoticeSocket
-    /// Nil while the gateway entrusts no connections.
+    /// The guard's side of the descriptor store, or nil if the gateway stores no connections.
     private var keeper: CustodyKeeper?
-    /// Of the gateway's `ResetMute`.
+    /// A duplicate of the gateway's `ResetFilter` socket, held so that the gateway's exit does not wait for the kernel
+    /// to close it.
     private var muteSocket: Passed?
-    /// What was held last, and by which lease.
     private var lastHeld: (addresses: [IPAddress], lease: Lease)?
-    /// The gateway ended while it held these addresses or a moment later, and left connections to them.
+    /// The connections of a gateway that exited while it held their addresses, or shortly afterwards.
     private var left: Left?
     private var orphans: OrphanedConnections?
 
@@ -55,7 +56,9 @@ final class GuardSession {
         }
     }
 
-    /// - Returns: what the gateway left, until somebody has taken it.
+    /// Runs until the gateway has exited and its addresses are removed.
+    ///
+    /// - Returns: The gateway's orphaned connections, if any, which are waiting for their next holder.
     func serve() -> OrphanedConnections? {
         while true {
             let next = turn(.now())
@@ -78,7 +81,8 @@ final class GuardSession {
         return isDone || Instant.now() - goneSince > Self.patience
     }
 
-    /// Acts on the time and on what came; returns when the next turn is due.
+    /// Applies the current command and due timers, sends notices and reports, and returns the deadline for the next
+    /// turn.
     private func turn(_ now: Instant) -> Instant {
         let isGone = goneSince != nil
         let lease = isGone || order.isShuttingDown ? nil : order.lease
@@ -101,7 +105,8 @@ final class GuardSession {
         return min(turn.nextDeadline, schedule.nextDeadline, end)
     }
 
-    /// Of borrowed addresses only the end of the process is final: the leader may have lent them anew.
+    /// Sends a release notice to all peers. For borrowed addresses only the gateway's exit is reported, because after
+    /// an expiry the leader may have lent them again.
     private func send(_ cause: ReleaseNotice.Cause, of term: Term, to witnesses: Witnesses) {
         var notice = ReleaseNotice(
             node: witnesses.node, term: term, cause: cause, connections: left.map { UInt32(max($0.count, 1)) } ?? 0)
@@ -149,23 +154,23 @@ final class GuardSession {
         if let addresses = order.addresses { manager.configure(addresses: addresses, ports: []) }
         guard order.onHold != former.onHold || order.heldBack != former.heldBack else { return }
         manager.keepBack(order.onHold, for: Set(order.heldBack))
-        // The gateway has let go of connections that may be back before long.
+        // The gateway has exported connections that may return soon, so close the guard's duplicates now.
         if order.onHold == .everything { keeper?.letGo() }
     }
 }
 
-/// A wake event that other threads hold too.
+/// Wraps a `WakeEvent` in a reference so that several threads can share it.
 private final class WakeEventBox: Sendable {
     let event: WakeEvent
     init() throws(SystemError) { event = try WakeEvent() }
 }
 
-/// Connections of clients that outlive their gateway.
+/// Preserves client connections when their gateway is killed.
 extension GuardSession {
     private struct Left {
         var addresses: Set<IPAddress>
         var open: OpenFlows
-        /// Of those in custody.
+        /// The number of connections in the descriptor store.
         var count: Int
         var relay: ArrivalRelay
     }
@@ -175,15 +180,17 @@ extension GuardSession {
         guard 2...3 ~= owned.count else { return Log.error("guard: the gateway passed something unknown") }
         do throws(SystemError) {
             let table = try CustodyTable(memory: FileDescriptor(owning: owned[1].take()))
-            // Of a former process of the node, whose connections are that one's or the next one's by now.
+            // An existing store belongs to this node's old process. Its connections are now owned by the old or the new
+            // process.
             keeper?.stop()
             keeper = try CustodyKeeper(channel: GuardChannel(owning: owned[0].take()), table: table)
             muteSocket = owned.dropFirst(2).first
         } catch { Log.warning("guard: open connections will not survive if the gateway is killed: \(error)") }
     }
 
-    /// Without the kernel's gate arrivals can not be kept away from connections that are on their way. Those of borrowed
-    /// addresses end: only a new leader asks for what is left.
+    /// Prepares to hand over the exited gateway's connections. That needs the kernel gate, which keeps packets away
+    /// from connections in transit. Connections to borrowed addresses are closed, because only a new leader asks for
+    /// orphans.
     private func noteWhatIsLeft() {
         guard let keeper else { return }
         if !order.isShuttingDown, order.share.tenure != .borrowed, let lastHeld,
@@ -200,7 +207,8 @@ extension GuardSession {
         }
     }
 
-    /// To be called when the addresses are off: until then the kernel acknowledges what arrives.
+    /// Starts offering the orphans to their next holder. Call this only after the addresses are removed, because the
+    /// kernel acknowledges incoming data until then.
     private func keepOrphans() {
         guard let left, let keeper else { return }
         self.keeper = nil
@@ -216,7 +224,7 @@ extension GuardSession {
     }
 }
 
-/// A descriptor that was passed, until somebody takes it.
+/// Owns a descriptor received through SCM_RIGHTS, and closes it unless `take` was called.
 private final class Passed {
     private var descriptor: Int32?
 

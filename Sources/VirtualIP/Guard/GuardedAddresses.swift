@@ -1,26 +1,27 @@
 import Posix
 import Raft
 
-/// The gateway's side of its guard: passes the lease on, and knows what the guard last said. While no guard runs, this
-/// node holds no address and does not stay the leader.
+/// The `AddressController` that delegates to the guard process: it forwards the lease and tracks the guard's reports.
+/// While no guard is running, the node holds no address and resigns as leader.
 package final class GuardedAddresses: AddressKeeper {
-    /// A guard that has not confirmed an order for so long is replaced by another one.
+    /// A guard that does not confirm a command within this time is killed and replaced.
     private static let patience = Nanoseconds.seconds(1)
-    /// A guard that let the lease run out by so much, because it did not hear of its extension, is not waited for.
+    /// A guard counts as lost if it still reports addresses this long after its lease expired, because it must have
+    /// missed the extension.
     private static let grace = Nanoseconds.milliseconds(50)
 
     private let link: GuardLink
     private var wanted: [IPAddress] = []
     private var lease: Lease?
     private var share = AddressShare.all
-    /// What orders asked for of which one may not be carried out yet.
+    /// The addresses requested by commands that the guard may not have executed yet.
     private var ordered: Set<IPAddress> = []
     private var isShuttingDown = false
     private var resignations = Resignations()
     private var lastHeld: [IPAddress] = []
 
-    /// Starts the guard and waits until it is ready. `onChange` is called from another thread when it has news; a turn
-    /// is due then. `noteTroubles` is called from there, too.
+    /// Starts the guard and waits until it is ready. Both callbacks run on another thread. `onChange` signals that the
+    /// guard's state changed and a turn is due.
     package init(
         interface: String, claim: InterfaceClaim, custody: Custody?, onChange: @escaping @Sendable () -> Void,
         noteTroubles: @escaping @Sendable ([AddressTrouble]) -> Void
@@ -29,7 +30,6 @@ package final class GuardedAddresses: AddressKeeper {
             interface: interface, claim: claim, custody: custody, onChange: onChange, noteTroubles: noteTroubles)
     }
 
-    /// Goes on with the guard of a former process of this node.
     package init(
         adopting passed: PassedGuard, interface: String, custody: Custody?, onChange: @escaping @Sendable () -> Void,
         noteTroubles: @escaping @Sendable ([AddressTrouble]) -> Void
@@ -42,8 +42,8 @@ package final class GuardedAddresses: AddressKeeper {
 
     package func leaveToNewProcess() { link.leaveToNewProcess() }
 
-    /// What the next process of this node needs to go on with the guard, once `leaveToNewProcess` was called; from any
-    /// thread but that of the turns. Nil when no guard runs.
+    /// A function that returns the state that the new process needs to adopt the guard, or nil if no guard is running.
+    /// Call it after `detachForUpgrade`, on any thread except the one that runs the turns.
     package var pass: @Sendable () -> PassedGuard? { { [link] in link.pass() } }
 
     package var held: [IPAddress] { link.view.state?.held ?? [] }
@@ -64,7 +64,8 @@ package final class GuardedAddresses: AddressKeeper {
         link.set(addresses: addresses)
     }
 
-    /// While the guard has not said what became of the last order, any of them may be.
+    /// The addresses that may be on the machine. This includes all requested addresses until the guard confirms the
+    /// last command.
     package var occupied: Set<IPAddress> {
         let view = link.view
         guard let state = view.state else { return view.isCleared ? [] : Set(wanted) }
@@ -79,15 +80,15 @@ package final class GuardedAddresses: AddressKeeper {
 
     package var onHold: ArrivalHold { link.view.state?.onHold ?? .nothing }
 
-    /// Takes whom the guard shall tell of a release; from any thread.
+    /// A function that sets the nodes that the guard notifies of a release. It may be called on any thread.
     package var setWitnesses: @Sendable (Witnesses) -> Void { { [link] in link.set(witnesses: $0) } }
 
     package func turn(now: Instant, lease: Lease?, share: AddressShare, isShuttingDown: Bool) -> AddressTurn {
         let view = link.takeView()
-        // What a guard that ended had held is never held again in that term.
+        // Addresses that an exited guard held must not be claimed again in the same term.
         let usable = lease.flatMap { isUsable($0, by: share, view) ? $0 : nil }
         if usable != self.lease || share != self.share || isShuttingDown != self.isShuttingDown || view.needsLease {
-            // An order that is not confirmed yet may still be carried out.
+            // The guard may still execute an unconfirmed command, so keep counting its addresses.
             ordered = view.unconfirmedSince == nil ? [] : ordered
             if usable != nil { ordered.formUnion(share.wanted(of: wanted)) }
             self.lease = usable
@@ -121,14 +122,16 @@ package final class GuardedAddresses: AddressKeeper {
         return turn
     }
 
-    /// What is borrowed is the leader's to lend again.
+    /// Returns false for a leader lease from a term in which a guard was lost. Borrowed addresses are exempt, because
+    /// the leader decides whether to lend them again.
     private func isUsable(_ lease: Lease, by share: AddressShare, _ view: GuardLink.View) -> Bool {
         share.tenure == .borrowed || lease.term > view.lostThrough
     }
 
     private func held(in view: GuardLink.View) -> [IPAddress] { view.state?.held ?? [] }
 
-    /// Whether the guard can not hold the addresses by this lease: it is not there, or did not hear of its extension.
+    /// Returns whether the guard cannot hold the addresses under this lease, because it is not running, was lost in
+    /// this term or missed an extension.
     private func isLost(_ lease: Lease, _ share: AddressShare, _ view: GuardLink.View, _ now: Instant) -> Bool {
         guard let state = view.state, isUsable(lease, by: share, view) else { return true }
         return !state.held.isEmpty && now >= state.holdsUntil + Self.grace

@@ -1,13 +1,13 @@
 import Glibc
 import Posix
 
-/// One gateway at a time keeps addresses on an interface: two would take each other's addresses off and close each other's
-/// gates. The claim is the gateway's, not its guard's: it goes along with an upgrade and ends with the gateway, so a guard
-/// that is there without it has nobody to serve.
+/// Ensures that only one gateway manages addresses on an interface, because two would remove each other's addresses and
+/// close each other's gates. The gateway holds the lock, not its guard: it is passed on in an upgrade and released when
+/// the gateway exits. So a guard on an unlocked interface has no gateway.
 package final class InterfaceClaim: Sendable {
     private let name: ExclusiveName
 
-    /// Waits for a gateway that ended just now.
+    /// Acquires the lock, waiting up to `timeout` for a gateway that has just exited.
     package init(of interface: String, patience: Nanoseconds = ExclusiveName.patience) throws(VirtualIPError) {
         guard let name = ExclusiveName(Self.name(of: interface), patience: patience) else {
             throw Self.refusal(of: interface)
@@ -15,16 +15,17 @@ package final class InterfaceClaim: Sendable {
         self.name = name
     }
 
-    /// Goes on with the claim of a former process of this node.
     package init(adopting raw: Int32) { name = ExclusiveName(adopting: raw) }
 
-    /// Readable while somebody waits to be dismissed.
+    /// The lock's listening socket, which is readable while owner queries are waiting to be drained.
     var raw: Int32 { name.raw }
 
-    /// To be called now and then: others ask who has the interface, and are not answered by anything but that.
+    /// Closes the connections of processes that queried the lock's owner. Call it periodically, or the listen backlog
+    /// fills up.
     func dismissQuestions() { name.dismissQuestions() }
 
-    /// The gateway that has the interface; 0 for one of another container, nil for none.
+    /// Returns the PID of the gateway that holds the lock, 0 if that gateway is in another container, or nil if there
+    /// is none.
     package static func owner(of interface: String) -> pid_t? {
         ExclusiveName.owner(of: name(of: interface))?.pid
     }

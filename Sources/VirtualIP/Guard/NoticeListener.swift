@@ -3,15 +3,15 @@ import Glibc
 import Posix
 import Raft
 
-/// Hears the guards of the other nodes, on a thread of its own: UDP on the port on which Raft listens for TCP.
+/// Receives UDP messages from the guards of other nodes on a dedicated thread. It uses the same port number as Raft's
+/// TCP listener.
 package final class NoticeListener: Sendable {
     package enum Arrival: Sendable {
-        /// With its sender, to which what concerns it can be said.
         case notice(ReleaseNotice, from: Correspondent)
         case orphanNote(OrphanNote)
     }
 
-    /// A guard that can be answered, from the port on which it was heard.
+    /// The address of a remote guard, with the socket on which its datagram arrived and from which replies are sent.
     package final class Correspondent: Sendable {
         private let socket: Bound
         private let address: SocketAddress
@@ -21,7 +21,7 @@ package final class NoticeListener: Sendable {
             self.address = address
         }
 
-        /// What can not be sent is lost.
+        /// Sends a datagram on a best-effort basis, ignoring errors.
         package func send(_ bytes: [UInt8]) {
             _ = address.withSockaddr {
                 sendto(socket.descriptor.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL), $0, $1)
@@ -34,7 +34,8 @@ package final class NoticeListener: Sendable {
         init(_ descriptor: consuming FileDescriptor) { self.descriptor = descriptor }
     }
 
-    /// Of the socket, while the listener is there; another process may go on with a copy of it.
+    /// The UDP socket, which is valid for the listener's lifetime. The new process of an upgrade can inherit a
+    /// duplicate.
     package let descriptor: Int32
     private let stopping: Stopping
     private let thread: Thread
@@ -44,8 +45,12 @@ package final class NoticeListener: Sendable {
         init() throws(SystemError) { event = try WakeEvent() }
     }
 
-    /// `key` finds what a node signs with; `deliver` gets all that is true, on the listener's thread. `passed`: a socket
-    /// that is bound to the address already.
+    /// Starts the listener.
+    ///
+    /// - Parameters:
+    ///   - inherited: A socket that is already bound to `address`.
+    ///   - key: Returns the signing key of a node.
+    ///   - deliver: Called on the listener's thread for each message with a valid signature.
     package init(
         on address: SocketAddress, inheriting passed: Int32? = nil, key: @escaping @Sendable (NodeID) -> NoticeKey?,
         deliver: @escaping @Sendable (Arrival) -> Void
@@ -81,13 +86,12 @@ package final class NoticeListener: Sendable {
         return descriptor
     }
 
-    /// Ends the thread.
     package func stop() {
         stopping.event.signal()
         thread.join()
     }
 
-    /// False when the listener is to stop.
+    /// Blocks until the socket is readable. Returns false if the listener should stop.
     private static func wait(_ socket: Int32, _ stop: Int32) -> Bool {
         var polls = [socket, stop].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         _ = poll(&polls, nfds_t(polls.count), -1)

@@ -2,9 +2,9 @@ import CLinux
 import Glibc
 import Posix
 
-/// What a gateway knows of its guard, for the next process of the node, which goes on with the same one.
+/// A gateway's knowledge of its guard, serialized for the new process of an upgrade, which adopts that guard.
 package struct GuardWatch: Equatable, Sendable, BinaryCodable {
-    /// Of the last order.
+    /// The sequence number of the last command sent to the guard.
     package var sequence: UInt64
     package var state: GuardReport.State
     package var identity: GuardIdentity
@@ -43,17 +43,15 @@ extension GuardIdentity: BinaryCodable {
     }
 }
 
-/// The same with descriptors, which are the taker's.
+/// The snapshot and the descriptors with which the new process of an upgrade adopts the guard. The receiver owns the
+/// descriptors.
 package struct PassedGuard: Sendable {
     package var watch: GuardWatch
-    /// Of the connection to the guard.
     package var channel: Int32
-    /// Of the guard's process.
     package var process: Int32
-    /// Of the `InterfaceClaim`.
     package var claim: Int32
 
-    /// In this order.
+    /// The descriptors in the order in which they are passed with SCM_RIGHTS.
     package var descriptors: [Int32] { [channel, process, claim] }
     package static let descriptorCount = 3
 
@@ -64,7 +62,6 @@ package struct PassedGuard: Sendable {
         self.claim = claim
     }
 
-    /// Nil when there are more or fewer `descriptors` than that.
     package init?(_ watch: GuardWatch, _ descriptors: ArraySlice<Int32>) {
         guard descriptors.count == Self.descriptorCount else { return nil }
         let all = Array(descriptors)

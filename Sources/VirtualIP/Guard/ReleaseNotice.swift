@@ -1,24 +1,25 @@
 import Posix
 import Raft
 
-/// A guard's word to the other nodes that its node answers on no virtual address in `term` any more.
+/// A guard's signed notice to the other nodes that its node no longer serves any virtual address in `term`.
 package struct ReleaseNotice: Equatable, Sendable {
     package enum Cause: UInt8, Hashable, Sendable {
-        /// The gateway's process has ended, and everything that it did by its lease with it.
+        /// The gateway process has exited, so nothing relies on its lease any longer.
         case processGone = 1
-        /// The lease ran out at the guard. The gateway may still run, and believe in a longer lease.
+        /// The lease expired at the guard. The gateway may still be running and may rely on a longer lease.
         case leaseExpired = 2
-        /// The process that began as `boot` has ended, and what the leader had lent it is off the machine. Says nothing of
-        /// any leader's lease.
+        /// The borrower process identified by `bootID` has exited, and its borrowed addresses are off the machine. This
+        /// implies nothing about any leader's lease.
         case borrowerGone = 3
     }
 
     package var node: NodeID
     package var term: Term
     package var cause: Cause
-    /// Open connections that the next holder can ask the sender for; more than 0 as long as there may be any.
+    /// The number of open connections that the next holder can fetch from the sender. It is nonzero whenever there may
+    /// be any.
     package var connections: UInt32
-    /// 0 unless something was lent.
+    /// The boot ID of the borrower process, or 0 if the notice is not about borrowed addresses.
     package var boot: UInt64
 
     package init(node: NodeID, term: Term, cause: Cause, connections: UInt32 = 0, boot: UInt64 = 0) {
@@ -44,7 +45,7 @@ package struct ReleaseNotice: Equatable, Sendable {
         return writer.bytes
     }
 
-    /// Nil unless it is whole and signed with the key of the node that it names.
+    /// Decodes a notice. Returns nil unless it is well-formed and signed with the key of the node that it names.
     package init?(_ bytes: [UInt8], key: (NodeID) -> NoticeKey?) {
         var reader = BinaryReader(bytes)
         do throws(DecodingFault) {
@@ -62,15 +63,16 @@ package struct ReleaseNotice: Equatable, Sendable {
     }
 }
 
-/// Decides what a guard tells the other nodes, and when: datagrams get lost, so a notice is sent several times.
+/// Decides which release notice a guard sends, and when. Each notice is sent several times, because UDP datagrams can
+/// be lost.
 package struct NoticeSchedule: Sendable {
-    /// When a notice is sent, counted from the release.
+    /// The delays after a release at which the notice is sent.
     package static let offsets: [Nanoseconds] = [
         .zero, .milliseconds(2), .milliseconds(6), .milliseconds(14), .milliseconds(30), .milliseconds(60),
     ]
 
     private var pending: Pending?
-    /// The term in which this node holds addresses, or held them without having been told to give them up.
+    /// The term in which this node holds addresses, or last held them without the gateway withdrawing the lease.
     private var term: Term?
     private var isExpiryTold = false
 
@@ -83,11 +85,9 @@ package struct NoticeSchedule: Sendable {
 
     package init() {}
 
-    /// When `due` has something at the earliest.
     package var nextDeadline: Instant { pending.map { $0.since + Self.offsets[$0.sent] } ?? .distantFuture }
 
-    /// To be called after each turn. `holds`: the guard holds addresses. `lease`: the term of the lease that the
-    /// gateway last passed on. `isGone`: the gateway's process has ended.
+    /// Updates the schedule after each turn of the guard. `lease` is the term of the last lease that the gateway sent.
     package mutating func note(holds: Bool, lease: Term?, isGone: Bool, now: Instant) {
         if holds, lease != term {
             term = lease
@@ -98,7 +98,7 @@ package struct NoticeSchedule: Sendable {
             pending = Pending(term: term, cause: .processGone, since: now)
             self.term = nil
         } else if lease == nil {
-            // The gateway gives the lease back, and tells the others itself.
+            // The gateway is surrendering the lease and notifies the other nodes itself.
             self.term = nil
         } else if !isExpiryTold {
             isExpiryTold = true
@@ -106,7 +106,6 @@ package struct NoticeSchedule: Sendable {
         }
     }
 
-    /// What is to be sent now.
     package mutating func due(at now: Instant) -> (term: Term, cause: ReleaseNotice.Cause)? {
         guard var pending, now >= nextDeadline else { return nil }
         pending.sent += 1

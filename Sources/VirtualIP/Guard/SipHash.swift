@@ -1,4 +1,4 @@
-/// SipHash-2-4 (Aumasson and Bernstein, 2012): a keyed hash of short messages that nobody without the key can forge.
+/// SipHash-2-4 (Aumasson and Bernstein, 2012), a keyed hash for short messages that cannot be forged without the key.
 package enum SipHash {
     package static func hash(_ message: [UInt8], key: NoticeKey) -> UInt64 {
         var state = State(key)
@@ -51,7 +51,8 @@ package enum SipHash {
     }
 }
 
-/// A secret of one gateway process. The other nodes learn it over their Raft connections; its guard signs with it.
+/// The SipHash key with which a guard signs its messages. Each gateway process has its own, and sends it to the other
+/// nodes over the Raft connections.
 package struct NoticeKey: Equatable, Sendable {
     package var first: UInt64
     package var second: UInt64

@@ -1,6 +1,7 @@
-/// The command of the provider `exec`.
+/// The settings of the `exec` provider, which runs an operator's command to claim and release virtual addresses.
 package struct AddressHook: Equatable, Sendable {
-    /// Resolved against the directory of the node file, if it was relative there.
+    /// The path of the command. A relative path in the node file has already been resolved against that file's
+    /// directory.
     package var command: String
     package var limits: HookSequence.Limits
 

@@ -3,13 +3,12 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Runs the operator's command on a thread of its own, several calls beside each other but one for each address.
+/// Runs the operator's hook command on a dedicated thread. Calls for different addresses run concurrently, with at most
+/// one per address.
 final class HookRunner: Sendable {
-    /// A call that is over.
     struct End: Sendable {
         var call: HookCall
         var outcome: HookOutcome
-        /// The last line of what it printed, for the log.
         var lastLine: String
         var duration: Nanoseconds
     }
@@ -24,7 +23,7 @@ final class HookRunner: Sendable {
         let call: HookCall
         let captured: CapturedProcess
         let startedAt = Instant.now()
-        /// Readable when the process has ended.
+        /// The process's pidfd, which becomes readable when the process exits.
         let end: FileDescriptor
 
         init(_ call: HookCall, _ captured: CapturedProcess, end: consuming FileDescriptor) {
@@ -37,7 +36,7 @@ final class HookRunner: Sendable {
     }
 
     private enum Limit {
-        /// Of what a call prints, its end; the rest is read and dropped.
+        /// How much of the end of a command's output is retained. Earlier output is read and discarded.
         static let outputBytes = 4096
         static let lineBytes = 256
         static let orders = 1024
@@ -50,7 +49,7 @@ final class HookRunner: Sendable {
     private let ends = Mutex<[End]>([])
     private let thread = Mutex<Posix.Thread?>(nil)
 
-    /// `onEnd` is called on another thread when `takeEnds` has something.
+    /// Starts the runner's thread, on which `onCompletion` is called whenever `takeCompletions` has a new result.
     init(command: String, environment: [String], onEnd: @escaping @Sendable () -> Void) throws(SystemError) {
         self.command = command
         self.environment = environment
@@ -62,7 +61,6 @@ final class HookRunner: Sendable {
 
     func start(_ call: HookCall) { order(.start(call)) }
 
-    /// Kills the address's call, if there is one.
     func kill(_ address: IPAddress) { order(.kill(address)) }
 
     func takeEnds() -> [End] {
@@ -72,13 +70,14 @@ final class HookRunner: Sendable {
         }
     }
 
-    /// Kills what is still under way.
+    /// Kills all running hook calls and joins the thread.
     func stop() {
         order(.stop)
         thread.withLock { $0.take() }?.join()
     }
 
-    /// There are fewer calls than fit: one for each address, and their kills.
+    /// Queues a request for the runner's thread. The mailbox cannot overflow, because each address has at most one call
+    /// and one kill pending.
     private func order(_ order: Order) {
         let isTaken = orders.post(order)
         precondition(isTaken, "calls of hooks are bounded by the number of addresses")
@@ -136,7 +135,8 @@ final class HookRunner: Sendable {
 
     private func finish(_ run: Run) {
         run.captured.read()
-        // What it left in the background must not act on the address later. Its number is not free before `wait`.
+        // Kill any background children so that they cannot change the address later. The process group ID cannot be
+        // reused before `wait`.
         run.process.signalGroup(SIGKILL)
         let outcome: HookOutcome =
             switch run.process.wait() {

@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// One call of the operator's command, as `COMMAND VERB ADDRESS EPOCH`. The contract is in docs/hooks.md.
+/// One invocation of the operator's hook command, as `COMMAND VERB ADDRESS EPOCH`. See docs/hooks.md for the contract.
 package struct HookCall: Equatable, Sendable, CustomStringConvertible {
     package enum Verb: String, Hashable, Sendable, CaseIterable {
         case claim
@@ -11,7 +11,8 @@ package struct HookCall: Equatable, Sendable, CustomStringConvertible {
 
     package var verb: Verb
     package var address: IPAddress
-    /// The term in which this node leads, or led; zero for what an earlier process may have left.
+    /// The Raft term in which this node is or was the leader. Zero when releasing an address that an earlier process
+    /// may have left.
     package var epoch: Term
 
     package init(_ verb: Verb, _ address: IPAddress, _ epoch: Term) {
@@ -24,10 +25,9 @@ package struct HookCall: Equatable, Sendable, CustomStringConvertible {
     package var description: String { arguments.joined(separator: " ") }
 }
 
-/// How a call ended.
 package enum HookOutcome: Equatable, Sendable, CustomStringConvertible {
     case exited(status: Int32)
-    /// At its time limit, because it was not wanted any more, or by somebody else.
+    /// The command was killed because it timed out or was no longer needed, or by another process.
     case killed
     case notStarted
 
@@ -40,21 +40,20 @@ package enum HookOutcome: Equatable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Decides which command is run next for one address, and what its end means. A pure core: `VirtualIPClaim` decides
-/// when the address is wanted, this how it gets there with commands that take their time.
+/// Decides which hook command to run next for one address, and interprets its result. `VirtualIPClaimState` decides
+/// whether the address is wanted; this pure state machine gets there with commands that may be slow.
 ///
-/// - One command at a time. One that outlives its limit is killed, and so is a claim that is not wanted any more.
-/// - Whatever a claim did before it failed or was killed is released.
-/// - A claim that succeeded is checked by `status` at once and then from time to time: a command may lie, and somebody
-///   else may take the address away. Only "not here" counts against it; a `status` that fails or hangs tells nothing.
-/// - A release is repeated until it succeeds.
+/// - One command runs at a time. It is killed if it times out, and a claim is killed if it is no longer wanted.
+/// - A claim that failed or was killed is followed by a release.
+/// - A successful claim is verified with `status` at once and then periodically, because a command may be wrong or the
+///   address may be removed externally. Only "not here" counts as a loss; a `status` that fails or hangs is
+///   inconclusive.
+/// - A release is retried until it succeeds.
 package struct HookSequence: Equatable, Sendable {
     package struct Limits: Equatable, Sendable {
-        /// For each call.
         package var timeout: Nanoseconds
-        /// From the end of one check to the next.
+        /// The delay between the end of one `status` call and the start of the next.
         package var statusInterval: Nanoseconds
-        /// From a release that failed to the next.
         package var releaseRetry = Nanoseconds.seconds(1)
 
         package init(timeout: Nanoseconds, statusInterval: Nanoseconds) {
@@ -65,21 +64,19 @@ package struct HookSequence: Equatable, Sendable {
 
     package enum Action: Equatable, Sendable {
         case run(HookCall)
-        /// The call under way, with all processes that it started.
+        /// Kill the running hook call and all processes that it started.
         case kill
     }
 
-    /// Why the address can not be held.
     package enum Failure: Equatable, Sendable {
         case claimFailed
-        /// `status` says that it is not here.
         case notHere
     }
 
     private enum Place: Equatable, Sendable {
         case away
         case here(Term)
-        /// A call of this epoch may have brought it here.
+        /// A hook call in this epoch may have assigned the address to this node.
         case unknown(Term)
     }
 
@@ -91,11 +88,12 @@ package struct HookSequence: Equatable, Sendable {
 
     private let address: IPAddress
     private let limits: Limits
-    /// An earlier process of this node may have left the address here.
+    /// Whether the address is on this node. It starts as unknown, because an earlier process may have left the address
+    /// behind.
     private var place = Place.unknown(.zero)
     private var run: Run?
     private var wanted: Term?
-    /// The next check or release is not begun before.
+    /// The earliest time for the next `status` or `release` call.
     private var notBefore = Instant.zero
 
     package init(_ address: IPAddress, _ limits: Limits) {
@@ -103,20 +101,20 @@ package struct HookSequence: Equatable, Sendable {
         self.limits = limits
     }
 
-    /// The command has said that the address is here, and nothing has said otherwise since.
+    /// Whether the claim succeeded in the wanted term and no `status` call has contradicted it since.
     package var isHeld: Bool { wanted.map { place == .here($0) } ?? false }
 
-    /// Nothing of this node's is left there.
+    /// Whether the address is known to be released and no hook call is running.
     package var isClear: Bool { place == .away && run == nil }
 
-    /// In which term the address shall be here; nil: not at all.
+    /// Sets the term in which this node should hold the address, or nil if it should not hold it.
     package mutating func want(_ term: Term?) {
         guard term != wanted else { return }
         wanted = term
         notBefore = .zero
     }
 
-    /// To be carried out at once; asked again until there is nothing.
+    /// Returns the next action, which the caller must execute immediately. Call this repeatedly until it returns nil.
     package mutating func next(at now: Instant) -> Action? {
         if let run {
             let isUnwanted = run.call.verb != .release && run.call.epoch != wanted
@@ -136,7 +134,8 @@ package struct HookSequence: Equatable, Sendable {
         }
     }
 
-    /// The call that was run is over, with all its processes.
+    /// Records that the running call and all its processes have exited. Returns a failure if the wanted address cannot
+    /// be held.
     package mutating func ended(_ outcome: HookOutcome, at now: Instant) -> Failure? {
         guard let call = run?.call else { return nil }
         run = nil
@@ -162,7 +161,7 @@ package struct HookSequence: Equatable, Sendable {
         }
     }
 
-    /// When `next` has something to say at the latest, should nothing happen.
+    /// The time at which `nextAction` must be called again if nothing else happens.
     package var nextDeadline: Instant {
         if let run { return run.isKilled ? .distantFuture : run.deadline }
         return place == .away ? .distantFuture : notBefore

@@ -2,11 +2,12 @@ import Glibc
 import Posix
 import Raft
 
-/// Virtual addresses that a command of the operator's moves, for instance by the API of a cloud. `VirtualIPClaim`
-/// decides when they are wanted, a `HookSequence` for each what is run, `HookRunner` runs it.
+/// The `AddressController` that moves virtual addresses with an operator's command, for example through a cloud API.
+/// `VirtualIPClaimState` decides when they are wanted, one `HookStateMachine` per address decides what to run, and
+/// `HookRunner` runs it.
 ///
-/// No guard stands behind it and no gate: that one node alone has the address is as true as the command's claim takes it
-/// away from any other.
+/// There is no guard and no kernel gate. An address is exclusive to one node only if the command's claim takes it away
+/// from every other node.
 package final class HookedAddresses: AddressKeeper {
     private let hook: AddressHook
     private let runner: HookRunner
@@ -14,12 +15,13 @@ package final class HookedAddresses: AddressKeeper {
     private var wanted: [IPAddress] = []
     private var sequences: [IPAddress: HookSequence] = [:]
     private var isLeft = false
-    /// Why an address is not here that should be.
+    /// The reason for each address that this node should hold but does not.
     private var refusals: [IPAddress: AddressTrouble] = [:]
     private var toldTroubles: [AddressTrouble] = []
     private let noteTroubles: ([AddressTrouble]) -> Void
 
-    /// `onChange` is called from another thread when a turn is due, `noteTroubles` in the turn in which they change.
+    /// Creates the controller. `onChange` is called on another thread when a turn is due. `onProblemsChanged` is called
+    /// during the turn in which the address problems change.
     package init(
         _ hook: AddressHook, cluster: String, node: NodeID, name: String,
         onChange: @escaping @Sendable () -> Void, noteTroubles: @escaping ([AddressTrouble]) -> Void = { _ in }
@@ -40,7 +42,7 @@ package final class HookedAddresses: AddressKeeper {
         } catch { throw VirtualIPError("\(error)", cure: error.cure) }
     }
 
-    /// Gives up what is held and waits for that, as long as two calls may take.
+    /// Releases all held addresses and waits for the commands, for at most twice the hook timeout.
     deinit {
         defer { runner.stop() }
         if isLeft { return }
@@ -53,7 +55,8 @@ package final class HookedAddresses: AddressKeeper {
         }
     }
 
-    /// The next process claims the addresses once more, which changes nothing where they are.
+    /// Leaves the addresses in place. The new process claims them again, which has no effect on addresses that are
+    /// already here.
     package func leaveToNewProcess() { isLeft = true }
 
     package var held: [IPAddress] { wanted.filter { sequences[$0]?.isHeld == true } }
@@ -64,7 +67,7 @@ package final class HookedAddresses: AddressKeeper {
     package var refused: Set<IPAddress> { toldTroubles.refused }
     package var onHold: ArrivalHold { .nothing }
 
-    /// The command has no way to keep anything back.
+    /// Does nothing, because a hook command cannot block traffic.
     package func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) {}
 
     package func configure(addresses: [IPAddress], ports: [UInt16]) {

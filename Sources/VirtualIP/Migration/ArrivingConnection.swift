@@ -1,9 +1,9 @@
 import Posix
 
-/// A socket that an engine let go of, and that its taker closes.
+/// A socket that has been detached from its I/O engine. The receiver must close it.
 package struct DetachedSocket: Sendable {
     package var descriptor: Int32
-    /// Received, and not yet used by anyone.
+    /// The bytes that were read from the socket but not yet processed.
     package var unread: [UInt8]
 
     package init(descriptor: Int32, unread: [UInt8]) {
@@ -12,7 +12,7 @@ package struct DetachedSocket: Sendable {
     }
 }
 
-/// A connection that goes on in this process.
+/// A client connection from another process or node that this process continues to serve.
 package struct ArrivingConnection: Sendable {
     package var socket: DetachedSocket
     package var local: SocketAddress

@@ -2,8 +2,8 @@ import Posix
 import Raft
 import Synchronization
 
-/// Makes the connections that another node hands over, and goes on with them once this node holds their addresses. It
-/// has a thread of its own.
+/// Restores the connections that another node hands over, and resumes them once this node holds their addresses. Runs
+/// on a dedicated thread.
 final class ConnectionImporter: Sendable {
     private enum Message: Sendable {
         case offer(MigrationOffer, from: NodeID)
@@ -15,7 +15,8 @@ final class ConnectionImporter: Sendable {
     }
 
     private static let mailboxCapacity = 4096
-    /// Connections of a killed node that are made at once, so that the first ones need not wait for the last.
+    /// The number of a killed node's connections that are restored at a time, so that the first need not wait for the
+    /// last.
     private static let pieceCount = 256
 
     private let interface: String
@@ -37,10 +38,9 @@ final class ConnectionImporter: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Connections that `node` hands over.
     func offered(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.offer(offer, from: node)) }
 
-    /// `node` goes on with what it offered.
+    /// Discards an offer because `node` keeps the connections after all.
     func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
     func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
@@ -99,8 +99,9 @@ final class ConnectionImporter: Sendable {
         }
     }
 
-    /// Goes on with connections of a node that was killed, whose addresses are here.
-    /// - Returns: those that could be made.
+    /// Restores and resumes the connections of a killed node whose addresses this node now holds.
+    ///
+    /// - Returns: The flows that were restored.
     private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRecord.Flow> {
         var flows: Set<ConnectionRecord.Flow> = []
         for piece in images.pieces(of: Self.pieceCount) {
@@ -113,7 +114,7 @@ final class ConnectionImporter: Sendable {
         return flows
     }
 
-    /// Whether `node` may hand `addresses` over, and has not given them to this node yet.
+    /// Returns whether `node` is entitled to hand over `addresses` and this node does not hold any of them yet.
     private func isNext(after node: NodeID, for addresses: Set<IPAddress>) -> Bool {
         guard let view = host.view else { return false }
         return addresses.isDisjoint(with: view.heldAddresses)
@@ -124,7 +125,7 @@ final class ConnectionImporter: Sendable {
         host.send(.taken(move: move, count: count), to: [node])
     }
 
-    /// Goes on with what can go on by now.
+    /// Resumes the imported connections whose addresses have arrived, and drops those that have expired.
     private func takeOver(_ arriving: inout ImportedConnections) {
         let arrived = arriving.take(to: Set(host.view?.heldAddresses ?? []))
         if !arrived.isEmpty, case let count = goOn(with: arrived), count > 0 {
@@ -139,7 +140,8 @@ final class ConnectionImporter: Sendable {
         } ?? false
     }
 
-    /// Another node than was meant has their addresses, and has their clients learn that they ended: it does not know of all.
+    /// Drops connections whose addresses never arrived, and broadcasts them. The actual holder may not know them all,
+    /// and must reset their clients.
     private func drop(_ late: [ConnectionRecord.Flow]) {
         if late.isEmpty { return }
         Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
@@ -149,14 +151,14 @@ final class ConnectionImporter: Sendable {
         }
     }
 
-    /// Goes on with connections of this node's former process.
+    /// Resumes the connections that this node's killed gateway process left behind.
     private func goOn(with connections: [ArrivingConnection]) {
         host.takeIn(connections)
         tally.movedHere(connections.count)
         Log.info("vip: recovered \(connections.count) open connections of the killed gateway process")
     }
 
-    /// - Returns: with how many.
+    /// Takes the sockets out of TCP_REPAIR mode and passes them to the workers. Returns how many were resumed.
     @discardableResult
     private func goOn(with sockets: [RepairedSocket]) -> Int {
         let connections = sockets.compactMap { try? ArrivingConnection(resuming: $0) }

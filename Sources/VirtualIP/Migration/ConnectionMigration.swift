@@ -1,17 +1,19 @@
 import Posix
 import Raft
 
-/// Open connections of clients go on at the next holder of their address. A node tells this what happens, and it passes that on to
-/// who sends connections, who receives them, and who rebuilds those of a dead machine.
+/// Moves open client connections to the next holder of their virtual address. It dispatches the node's events to the
+/// exporter, the importer and the rebuilder of a dead machine's connections.
 package final class ConnectionMigration: Sendable {
     package let exporter: ConnectionExporter
     private let importer: ConnectionImporter
-    /// Nil where connections end with the machine.
+    /// Recovers connections after a machine failure. Nil if that feature is disabled.
     private let recovery: ConnectionRecovery?
 
+    /// Starts connection migration.
+    ///
     /// - Parameters:
-    ///   - interface: the one that gets the addresses.
-    ///   - sharing: nil where connections end with the machine.
+    ///   - interface: The interface that carries the virtual addresses.
+    ///   - sharing: Nil if connections should not survive a machine failure.
     package init(
         on interface: String, _ host: any MigrationHost, sharing: ConnectionSharing?, mute: ResetMute?,
         moves: MoveTally, rebuilds: RebuildTally
@@ -28,12 +30,11 @@ package final class ConnectionMigration: Sendable {
         recovery?.stop()
     }
 
-    // On the consensus thread.
+    // MARK: Called on the consensus thread
 
-    /// For which connections there is a place here.
     package func serve(addresses: [IPAddress], ports: [UInt16]) { importer.serve(addresses: addresses, ports: ports) }
 
-    /// To be called at the end of each turn.
+    /// Updates connection sharing and rebuilding. Call it at the end of each consensus turn.
     package func turn(_ turn: TurnView, held: [IPAddress]) { recovery?.turn(turn, held: held) }
 
     package func received(_ note: MigrationNote, from node: NodeID) {
@@ -48,9 +49,9 @@ package final class ConnectionMigration: Sendable {
         }
     }
 
-    // On the thread that hears the guards of other nodes.
+    // MARK: Called on the notice listener's thread
 
-    /// A node that held the addresses was killed, and its guard has the connections.
+    /// Handles a notice that the gateway that held the addresses was killed and that its guard has the connections.
     package func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
         recovery?.rebuilder.orphaned(by: notice.node)
         importer.orphaned(notice, key: key, by: sender)

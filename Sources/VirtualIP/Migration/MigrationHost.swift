@@ -1,30 +1,29 @@
 import Posix
 import Raft
 
-/// What migration needs of the node around it. Called on any thread.
+/// The services that connection migration needs from its node. The methods may be called on any thread.
 package protocol MigrationHost: Sendable {
-    /// Nil until consensus has made its first turn.
+    /// The current view of the cluster, or nil before the first consensus turn.
     var view: MigrationView? { get }
 
     func send(_ note: MigrationNote, to nodes: [NodeID])
 
-    /// The workers go on with these.
+    /// Hands the connections to the workers, which continue to serve them.
     func takeIn(_ connections: [ArrivingConnection])
 
-    /// The workers drop their connections to `addresses`, without a word to the clients.
+    /// Makes the workers drop their connections to `addresses` without sending a FIN or RST.
     func abandon(_ addresses: Set<IPAddress>)
 }
 
-/// The cluster as this node sees it.
+/// A snapshot of the cluster state that connection migration depends on.
 package struct MigrationView: Sendable {
     package typealias Report = (heldAddresses: [IPAddress], at: Instant)
 
     var raft: Status
     var loans: Loans
-    /// The peers with an open connection.
     var connected: [NodeID]
     var heldAddresses: [IPAddress]
-    /// What other nodes said last of themselves.
+    /// The held addresses that each other node last reported, with the time of the report.
     var reports: [NodeID: Report]
 
     package init(

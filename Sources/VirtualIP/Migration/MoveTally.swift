@@ -1,14 +1,15 @@
 import Synchronization
 
-/// Open connections of clients that changed nodes, by how it went, since the node's start.
+/// A snapshot of how many client connections have migrated since the node started, by outcome.
 package struct MovedConnections: Codable, Hashable, Sendable {
-    /// They went on at another node.
+    /// The number of connections that moved to another node.
     package var away: UInt64
-    /// They came from another node and went on here.
+    /// The number of connections that were taken over and resumed on this node.
     package var here: UInt64
-    /// They could not be moved, or not be made anew.
+    /// The number of connections that could not be exported or restored.
     package var lost: UInt64
-    /// How many would be moved now, because they are at rest, if the node's process were killed.
+    /// The number of idle connections in the guard's descriptor store, which would survive if the gateway were killed
+    /// now.
     package var guarded: UInt64
 
     package init(away: UInt64 = 0, here: UInt64 = 0, lost: UInt64 = 0, guarded: UInt64 = 0) {
@@ -18,11 +19,10 @@ package struct MovedConnections: Codable, Hashable, Sendable {
         self.guarded = guarded
     }
 
-    /// Whether there was a move at all.
     package var hasMoved: Bool { away + here + lost > 0 }
 }
 
-/// How many open connections of clients have changed nodes, since the start.
+/// Thread-safe counters of the client connections that have migrated since the node started.
 package final class MoveTally: Sendable {
     private let away = Atomic<UInt64>(0)
     private let here = Atomic<UInt64>(0)
@@ -32,7 +32,6 @@ package final class MoveTally: Sendable {
 
     package func movedAway(_ count: Int) { away.add(UInt64(count), ordering: .relaxed) }
     package func movedHere(_ count: Int) { here.add(UInt64(count), ordering: .relaxed) }
-    /// They could not be moved, or not be made anew.
     package func lost(_ count: Int) { ended.add(UInt64(count), ordering: .relaxed) }
 
     package func add(to moved: inout MovedConnections) {

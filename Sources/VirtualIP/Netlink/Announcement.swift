@@ -1,20 +1,20 @@
 import CLinux
 import Posix
 
-/// The packets that tell a link's neighbours where an address is now.
+/// Builds and parses the ARP and IPv6 neighbour discovery packets that announce or probe an address on a link.
 package enum Announcement {
     package static let broadcast: [UInt8] = Array(repeating: 0xff, count: 6)
     /// The Ethernet address of the IPv6 all-nodes group ff02::1 (RFC 2464, section 7).
     package static let allNodes: [UInt8] = [0x33, 0x33, 0, 0, 0, 1]
-    /// Of ICMPv6.
     static let advertisementType: UInt8 = 136
 
-    /// A gratuitous ARP request: sender and target are both `address` (RFC 5227, section 3). `hardware` has 6 bytes.
+    /// Builds a gratuitous ARP request, whose sender and target are both `address` (RFC 5227, section 3). `mac` must
+    /// have 6 bytes.
     package static func gratuitousARP(_ address: IPAddress, hardware: [UInt8]) -> [UInt8] {
         arpRequest(for: address, from: address.networkBytes, hardware)
     }
 
-    /// Asks who has `address`, without saying that anybody has it (RFC 5227, section 2.1.1).
+    /// Builds an ARP probe, which asks who has `address` without claiming it (RFC 5227, section 2.1.1).
     package static func arpProbe(_ address: IPAddress, hardware: [UInt8]) -> [UInt8] {
         arpRequest(for: address, from: [0, 0, 0, 0], hardware)
     }
@@ -29,8 +29,8 @@ package enum Announcement {
         return ethernet + ipv4 + lengths + request + hardware + sender + unknown + address.networkBytes
     }
 
-    /// An unsolicited neighbour advertisement with the override flag to all nodes (RFC 4861, sections 4.4 and
-    /// 7.2.6), with its IPv6 header.
+    /// Builds an unsolicited neighbour advertisement to all nodes, with the override flag and an IPv6 header (RFC 4861,
+    /// sections 4.4 and 7.2.6).
     package static func neighbourAdvertisement(_ address: IPAddress, hardware: [UInt8]) -> [UInt8] {
         precondition(!address.isIPv4 && hardware.count == 6, "neighbour discovery is IPv6 over Ethernet here")
         let override: UInt8 = 0x20
@@ -40,7 +40,7 @@ package enum Announcement {
             [override, 0, 0, 0] + address.networkBytes + targetLinkLayerAddress + hardware)
     }
 
-    /// Asks who has `address`, as one who does not have it yet (RFC 4862, section 5.4.2), with its IPv6 header.
+    /// Builds a neighbour solicitation for duplicate address detection, with an IPv6 header (RFC 4862, section 5.4.2).
     package static func neighbourProbe(_ address: IPAddress) -> [UInt8] {
         precondition(!address.isIPv4, "neighbour discovery is IPv6")
         return neighbourDiscovery(
@@ -48,12 +48,12 @@ package enum Announcement {
             [0, 0, 0, 0] + address.networkBytes)
     }
 
-    /// The group in which a holder of `address` listens (RFC 4291, section 2.7.1).
+    /// Returns the solicited-node multicast group of `address` (RFC 4291, section 2.7.1).
     private static func solicitedNode(_ address: IPAddress) -> IPAddress {
         IPAddress(high: 0xff02_0000_0000_0000, low: 0x0000_0001_ff00_0000 | address.low & 0xff_ffff)
     }
 
-    /// The Ethernet address of that group (RFC 2464, section 7).
+    /// Returns the Ethernet address of the solicited-node multicast group of `address` (RFC 2464, section 7).
     package static func solicitedNodeHardware(_ address: IPAddress) -> [UInt8] {
         [0x33, 0x33, 0xff] + address.networkBytes.suffix(3)
     }
@@ -71,27 +71,27 @@ package enum Announcement {
         return header + sender + group.networkBytes + [type, 0] + sum + rest
     }
 
-    /// The sender's protocol address of an ARP packet for IPv4 over Ethernet (RFC 826).
+    /// Returns the sender protocol address of an ARP packet for IPv4 over Ethernet (RFC 826).
     static func arpSender(_ bytes: [UInt8]) -> IPAddress? {
         guard bytes.count >= 28, bytes[2...5].elementsEqual([8, 0, 6, 4]) else { return nil }
         return IPAddress(networkBytes: bytes[14..<18])
     }
 
-    /// The target of a neighbour advertisement (RFC 4861, section 4.4).
+    /// Returns the target address if the IPv6 packet is a neighbour advertisement (RFC 4861, section 4.4).
     static func advertised(_ bytes: [UInt8]) -> IPAddress? {
         let icmpv6: UInt8 = 58
         guard bytes.count >= 64, bytes[6] == icmpv6, bytes[40] == advertisementType else { return nil }
         return IPAddress(networkBytes: bytes[48..<64])
     }
 
-    /// The target of a neighbour advertisement without its IPv6 header, and the hardware address that goes with it.
+    /// Returns the target address and its MAC address from a neighbour advertisement that has no IPv6 header.
     static func holder(inAdvertisement bytes: ArraySlice<UInt8>) -> (address: IPAddress, hardware: [UInt8])? {
         let bytes = Array(bytes)
         guard bytes.count >= 32, bytes[0] == advertisementType, bytes[24] == 2, bytes[25] == 1 else { return nil }
         return IPAddress(networkBytes: bytes[8..<24]).map { ($0, Array(bytes[26..<32])) }
     }
 
-    /// RFC 1071. `bytes` has an even count.
+    /// Computes the Internet checksum (RFC 1071). `bytes` must have an even length.
     package static func internetChecksum(_ bytes: [UInt8]) -> UInt16 {
         var sum: UInt32 = 0
         for index in stride(from: 0, to: bytes.count, by: 2) {
@@ -102,11 +102,11 @@ package enum Announcement {
     }
 }
 
-/// Sends announcements on one interface.
+/// Announces addresses on one interface with gratuitous ARP or unsolicited neighbour advertisements.
 package struct AnnouncementSocket: ~Copyable {
     private let socket: PacketSocket
 
-    /// Needs CAP_NET_RAW.
+    /// Opens a packet socket on the interface, which needs CAP_NET_RAW.
     package init(interface: UInt32) throws(SystemError) { socket = try PacketSocket(interface: interface) }
 
     package borrowing func announce(_ address: IPAddress) throws(SystemError) {

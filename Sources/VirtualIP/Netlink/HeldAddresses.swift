@@ -2,22 +2,21 @@ import Glibc
 import Posix
 import Synchronization
 
-/// The addresses that this process has put on an interface, each with a lifetime that a thread of its own renews.
+/// Adds addresses to an interface with a short lifetime, and renews that lifetime on a dedicated thread.
 ///
-/// The kernel changes the addresses of all its network namespaces under one lock, which anybody may hold for long. Who
-/// adds or removes an address has to wait for it; who renews a lease must not.
+/// The kernel changes addresses under one lock for all network namespaces, which any process may hold for a long time.
+/// Adding or removing an address has to wait for that lock, but renewing a lease must not.
 final class HeldAddresses: Sendable {
     private struct State: ~Copyable {
         var netlink: NetlinkSocket
         var held: Set<IPAddress> = []
     }
 
-    /// The kernel forgets an address so long after it was last told to keep it.
+    /// The valid lifetime of an address. The kernel removes the address this long after its last renewal.
     static let lifetimeSeconds: UInt32 = 3
 
     private let interface: UInt32
     private let state: Mutex<State>
-    /// Those that the last renewal failed for, until that is known.
     private let lost = Mutex<Set<IPAddress>>([])
     private let due: WakeEvent
     private let isStopping = Atomic(false)
@@ -36,7 +35,6 @@ final class HeldAddresses: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    /// The same without waiting for it.
     func endSoon() {
         tellToEnd()
         thread.withLock { $0.take() }?.detach()
@@ -55,7 +53,7 @@ final class HeldAddresses: Sendable {
         lost.withLock { _ = $0.remove(address) }
     }
 
-    /// After this no renewal can bring it back, not even one that was under way.
+    /// Removes the address. Afterwards no renewal can add it again, not even one that was in progress.
     func remove(_ address: IPAddress) throws(SystemError) {
         try state.withLock { state throws(SystemError) in
             state.held.remove(address)
@@ -63,10 +61,10 @@ final class HeldAddresses: Sendable {
         }
     }
 
-    /// Has all of them renewed soon. Waits for nothing.
+    /// Asks the thread to renew all addresses, without blocking.
     func renew() { due.signal() }
 
-    /// Those that could not be renewed, each once.
+    /// Returns the addresses whose renewal has failed since the last call.
     func takeLost() -> Set<IPAddress> {
         lost.withLock { lost in
             defer { lost = [] }

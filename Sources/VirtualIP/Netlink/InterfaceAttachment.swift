@@ -1,6 +1,7 @@
 import Posix
 
-/// All that is tied to an interface by its number: one that is deleted and made again under its name gets another.
+/// The sockets and threads that are bound to one interface index. An interface that is deleted and recreated gets a new
+/// index, and needs a new instance.
 final class InterfaceAttachment {
     let interface: UInt32
     let monitor: LinkMonitor
@@ -9,7 +10,7 @@ final class InterfaceAttachment {
     let relay: ArrivalRelay
     let neighbours: NeighbourWatch
 
-    /// `onChange` is called from other threads.
+    /// Opens the sockets and starts the threads. `onChange` is called on those threads.
     init(
         _ interface: UInt32, name: String, _ netlink: consuming NetlinkSocket, onChange: @escaping @Sendable () -> Void
     ) throws(SystemError) {
@@ -40,7 +41,7 @@ final class InterfaceAttachment {
         self.neighbours = neighbours
     }
 
-    /// Waits until nothing touches the interface any more, and what is kept for others is passed on.
+    /// Stops all threads, and waits for those that monitor the link and renew addresses.
     func stop() {
         monitor.stop()
         neighbours.stop()
@@ -48,7 +49,7 @@ final class InterfaceAttachment {
         addresses.stop()
     }
 
-    /// For an interface that is gone.
+    /// Stops all threads without waiting for pending address changes. Use this when the interface has been deleted.
     func abandon() {
         monitor.stop()
         neighbours.stop()

@@ -3,8 +3,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Watches one interface for its carrier and for addresses that disappear, on a thread of its own, and wakes the
-/// thread that must act.
+/// Watches one interface for carrier and address changes through rtnetlink on a dedicated thread, and wakes the thread
+/// that must react.
 package final class LinkMonitor: Sendable {
     private let shared: Shared
     private let thread: Thread
@@ -12,7 +12,7 @@ package final class LinkMonitor: Sendable {
     private final class Shared: Sendable {
         let interface: UInt32
         let name: String
-        /// What has the name of the interface now, if that is another one.
+        /// The index of another interface that now has this interface's name, or 0 if there is none.
         let replacement = Atomic<UInt32>(0)
         let hasCarrier: Atomic<Bool>
         let removals = Atomic<UInt64>(0)
@@ -46,14 +46,15 @@ package final class LinkMonitor: Sendable {
             }
         }
 
-        /// Other links come and go on machines with containers, so only the name decides.
+        /// Checks whether the name now refers to another index. Only the name counts, because unrelated links come and
+        /// go on container hosts.
         func lookForReplacement() {
             let index = if_nametoindex(name)
             guard index != 0, index != interface else { return }
             if replacement.exchange(index, ordering: .acquiringAndReleasing) != index { onChange() }
         }
 
-        /// Events were lost, so everything may have changed.
+        /// Handles a netlink receive buffer overrun. Events were lost, so anything may have changed.
         func noteOverrun() {
             if var socket = try? NetlinkSocket(), let isUp = try? socket.isUp(interface: interface) {
                 note(.link(interface: interface, isUp: isUp))
@@ -65,34 +66,33 @@ package final class LinkMonitor: Sendable {
         }
     }
 
-    /// `onChange` runs on the monitor's thread after each change of the carrier, each removed address, and when another
-    /// interface gets the `name` of this one.
+    /// Starts monitoring. `onChange` runs on the monitor's thread when the carrier changes, an address is added or
+    /// removed, or another interface takes over `name`.
     package init(interface: UInt32, name: String, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
         let socket = try NetlinkSocket(groups: [.links, .ipv4Addresses, .ipv6Addresses]).take()
         var query = try NetlinkSocket()
         let shared = try Shared(
             interface, name: name, hasCarrier: query.isUp(interface: interface), onChange: onChange)
         self.shared = shared
-        // Before the socket heard of links.
+        // The interface may have been recreated before the socket subscribed to link events.
         shared.lookForReplacement()
         thread = try Thread(name: "link", stackBytes: 256 << 10) { Self.watch(NetlinkSocket(owning: socket), shared) }
     }
 
     package var hasCarrier: Bool { shared.hasCarrier.load(ordering: .acquiring) }
 
-    /// The interface that has the name now, because it was deleted and made again; nil while it is the same.
+    /// The new index of the interface if it was deleted and recreated, otherwise nil.
     package var replacement: UInt32? {
         let index = shared.replacement.load(ordering: .acquiring)
         return index == 0 ? nil : index
     }
 
-    /// Grows with each address that was removed from the interface, by whomever.
+    /// Counts the addresses that any process has removed from the interface.
     package var removals: UInt64 { shared.removals.load(ordering: .acquiring) }
 
-    /// Grows with each address that any interface gets, but for those that a node holds.
+    /// Counts the addresses added to any interface, except for virtual addresses that a node holds.
     package var arrivals: UInt64 { shared.arrivals.load(ordering: .acquiring) }
 
-    /// Ends the thread.
     package func stop() {
         shared.stop.signal()
         thread.join()

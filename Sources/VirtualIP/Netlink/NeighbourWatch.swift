@@ -3,7 +3,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Asks the neighbours on a link who else has the addresses that this machine holds, on a thread of its own.
+/// Detects other machines that answer for this node's virtual addresses, by sending ARP and neighbour discovery probes
+/// from a dedicated thread.
 package final class NeighbourWatch: Sendable {
     private struct State {
         var holders = SecondHolders()
@@ -11,13 +12,13 @@ package final class NeighbourWatch: Sendable {
     }
 
     private let link: PacketSocket
-    /// Nil where the kernel has no IPv6.
+    /// The raw socket that receives neighbour advertisements, or nil if the kernel has no IPv6.
     private let advertisements: Int32?
     private let state = Mutex(State())
     private let wake: WakeEvent
     private let onChange: @Sendable () -> Void
 
-    /// `onChange` is called on the watch's thread when `found` changes. Needs CAP_NET_RAW.
+    /// Starts the monitor, which needs CAP_NET_RAW. `onChange` is called on its thread when `conflicts` changes.
     package init(interface: UInt32, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
         link = try PacketSocket(interface: interface)
         advertisements = Self.advertisements(on: interface)?.take()
@@ -31,16 +32,15 @@ package final class NeighbourWatch: Sendable {
         if let advertisements { close(advertisements) }
     }
 
-    /// The addresses that this machine holds from now on.
     package func hold(_ addresses: Set<IPAddress>) {
         state.withLock { $0.holders.hold(addresses, at: .now()) }
         wake.signal()
     }
 
-    /// Who else has which address.
+    /// The MAC address of the other machine for each address with a confirmed conflict.
     package var found: [IPAddress: SecondHolders.Hardware] { state.withLock { $0.holders.found } }
 
-    /// Ends the thread soon.
+    /// Tells the thread to exit, without waiting for it.
     package func stop() {
         state.withLock { $0.isStopping = true }
         wake.signal()
@@ -68,12 +68,12 @@ package final class NeighbourWatch: Sendable {
     }
 
     private func note(_ address: IPAddress, _ sender: SecondHolders.Hardware) {
-        // A machine with two interfaces on a link hears its own questions and answers them.
+        // A machine with two interfaces on the same link answers its own probes, which is not a conflict.
         guard !Self.isOfThisMachine(sender) else { return }
         state.withLock { $0.holders.heard(address, from: sender, at: .now()) }
     }
 
-    /// What can not be asked now is asked the next time.
+    /// Sends a probe for `address`. Errors are ignored, because the probe is repeated later.
     private func ask(for address: IPAddress) {
         let hardware = link.hardware
         guard !hardware.isEmpty else { return }
@@ -86,7 +86,8 @@ package final class NeighbourWatch: Sendable {
         }
     }
 
-    /// Gets neighbour advertisements alone: a packet socket would see all that clients send.
+    /// Opens a raw ICMPv6 socket that receives only neighbour advertisements. A packet socket would also receive all
+    /// client traffic.
     private static func advertisements(on interface: UInt32) -> FileDescriptor? {
         let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(AF_INET6, type, Int32(IPPROTO_ICMPV6))

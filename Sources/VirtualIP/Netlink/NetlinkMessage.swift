@@ -1,12 +1,12 @@
 import CLinux
 import Posix
 
-/// The few rtnetlink(7) messages that holding an address takes, in the kernel's own byte order and layout.
+/// Encodes the rtnetlink(7) requests that are needed to manage virtual addresses, in host byte order.
 package enum NetlinkRequest {
-    /// RTM_NEWADDR of `address` alone (/32 or /128). IPv6 goes without duplicate address detection, which would
-    /// keep it unusable for over a second, and deprecated, so that it never becomes a source address.
+    /// Encodes RTM_NEWADDR for a host address (/32 or /128). An IPv6 address skips duplicate address detection, which
+    /// would keep it unusable for over a second, and is deprecated so that it is never chosen as a source address.
     ///
-    /// The kernel removes it `lifetimeSeconds` later: what a machine on which nothing runs any more forgets by itself.
+    /// The kernel removes the address after `lifetimeSeconds`, even if no gwnode process is running by then.
     package static func add(
         _ address: IPAddress, interface: UInt32, lifetimeSeconds: UInt32, sequence: UInt32
     ) -> [UInt8] {
@@ -22,14 +22,15 @@ package enum NetlinkRequest {
         addressMessage(Int32(RTM_DELADDR), NLM_F_REQUEST | NLM_F_ACK, address, interface, sequence).finished()
     }
 
-    /// Asks for all addresses of the machine; the kernel answers with RTM_NEWADDR messages and NLMSG_DONE.
+    /// Encodes a request for all addresses of the machine. The kernel responds with RTM_NEWADDR messages and
+    /// NLMSG_DONE.
     package static func listAddresses(sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETADDR), flags: NLM_F_REQUEST | NLM_F_DUMP, sequence)
         message.append(ifaddrmsg())
         return message.finished()
     }
 
-    /// Asks for one interface; the kernel answers with RTM_NEWLINK.
+    /// Encodes RTM_GETLINK for one interface. The kernel responds with RTM_NEWLINK.
     package static func link(interface: UInt32, sequence: UInt32) -> [UInt8] {
         var message = NetlinkMessageBuilder(type: Int32(RTM_GETLINK), flags: NLM_F_REQUEST, sequence)
         var body = ifinfomsg()
@@ -52,9 +53,9 @@ package enum NetlinkRequest {
     }
 }
 
-/// What the kernel says, as far as it matters here.
+/// A netlink message from the kernel, reduced to the fields that gwnode uses.
 package enum NetlinkEvent: Equatable, Sendable {
-    /// The outcome of a request: 0, or an errno.
+    /// The result of a request. `code` is 0 on success, otherwise an errno.
     case acknowledgement(sequence: UInt32, code: Int32)
     case endOfList(sequence: UInt32)
     case address(PresentAddress)
@@ -62,7 +63,7 @@ package enum NetlinkEvent: Equatable, Sendable {
     case link(interface: UInt32, isUp: Bool)
     case other
 
-    /// Reads all messages of one datagram; what is cut short or makes no sense ends the reading.
+    /// Parses all messages in one datagram, and stops at the first one whose length is invalid.
     package static func parse(_ bytes: UnsafeRawBufferPointer) -> [NetlinkEvent] {
         var events: [NetlinkEvent] = []
         var rest = bytes[...]
@@ -100,7 +101,8 @@ package enum NetlinkEvent: Equatable, Sendable {
         }
     }
 
-    /// IFA_LOCAL when there is one: on point-to-point links IFA_ADDRESS is the peer's address.
+    /// Parses an address message. IFA_LOCAL takes precedence, because IFA_ADDRESS is the peer's address on
+    /// point-to-point links.
     private static func parseAddress(_ body: Slice<UnsafeRawBufferPointer>) -> PresentAddress? {
         guard let message = body.read(ifaddrmsg.self) else { return nil }
         var found: IPAddress?
@@ -132,14 +134,13 @@ extension Slice<UnsafeRawBufferPointer> {
 }
 
 extension IPAddress {
-    /// 4 bytes for IPv4, 16 for IPv6, in network order.
+    /// The address in network byte order: 4 bytes for IPv4, 16 for IPv6.
     package var networkBytes: [UInt8] {
         isIPv4
             ? withUnsafeBytes(of: v4.bigEndian) { Array($0) }
             : withUnsafeBytes(of: high.bigEndian) { Array($0) } + withUnsafeBytes(of: low.bigEndian) { Array($0) }
     }
 
-    /// Nil unless there are exactly 4 or 16 bytes.
     package init?(networkBytes bytes: some Collection<UInt8>) {
         func number<Number: FixedWidthInteger>(_ part: some Collection<UInt8>) -> Number {
             part.reduce(0) { $0 << 8 | Number($1) }

@@ -1,9 +1,9 @@
 import CLinux
 
-/// Netlink pads headers and attributes to four bytes.
+/// Rounds a length up to the four-byte alignment of netlink headers and attributes.
 func netlinkAligned(_ length: Int) -> Int { (length + 3) & ~3 }
 
-/// One netlink(7) message in the kernel's own byte order and layout: header, fixed part, attributes.
+/// Builds one netlink(7) message in host byte order: the header, a fixed-size struct, then attributes.
 struct NetlinkMessageBuilder {
     private var bytes: [UInt8] = []
 

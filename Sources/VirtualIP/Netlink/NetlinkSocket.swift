@@ -4,7 +4,7 @@ import Posix
 
 /// A NETLINK_ROUTE socket.
 package struct NetlinkSocket: ~Copyable {
-    /// Multicast groups of changes to listen to.
+    /// The rtnetlink multicast groups to subscribe to.
     package struct Groups: OptionSet, Sendable {
         package let rawValue: UInt32
         package init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -13,7 +13,8 @@ package struct NetlinkSocket: ~Copyable {
         package static let ipv6Addresses = Groups(rawValue: UInt32(RTMGRP_IPV6_IFADDR))
     }
 
-    /// The kernel answers rtnetlink requests before `send` returns, so this is only met when an answer was lost.
+    /// The kernel responds to an rtnetlink request before `send` returns, so this timeout expires only if the response
+    /// was lost.
     private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 20_000)
     private static let receiveBufferBytes = 32 << 10
 
@@ -36,15 +37,14 @@ package struct NetlinkSocket: ~Copyable {
         self.descriptor = descriptor
     }
 
-    /// Takes over an open netlink socket.
     package init(owning raw: Int32) { descriptor = FileDescriptor(owning: raw) }
 
-    /// Gives the socket up without closing it.
+    /// Returns the descriptor and transfers its ownership to the caller.
     package consuming func take() -> Int32 { descriptor.take() }
 
     package var raw: Int32 { descriptor.raw }
 
-    /// Adds an address for `lifetimeSeconds`, or sets the lifetime of one that is there.
+    /// Adds an address with a lifetime of `lifetimeSeconds`, or resets the lifetime if the address exists.
     package mutating func add(
         _ address: IPAddress, interface: UInt32, lifetimeSeconds: UInt32
     ) throws(SystemError) {
@@ -58,7 +58,7 @@ package struct NetlinkSocket: ~Copyable {
         try change("remove address", address, NetlinkRequest.delete(address, interface: interface, sequence: sequence))
     }
 
-    /// The same, where neither the address nor the interface nor IPv6 need be there.
+    /// Deletes an address. It is not an error if the address, the interface or IPv6 support is missing.
     package mutating func deleteIfPresent(_ address: IPAddress, interface: UInt32) throws(SystemError) {
         do throws(SystemError) { try delete(address, interface: interface) } catch {
             let isAbsent = [EADDRNOTAVAIL, ENODEV, ENXIO, EOPNOTSUPP, EAFNOSUPPORT].contains(error.code)
@@ -66,7 +66,6 @@ package struct NetlinkSocket: ~Copyable {
         }
     }
 
-    /// The addresses of all interfaces.
     package mutating func addresses() throws(SystemError) -> [PresentAddress] {
         try send(NetlinkRequest.listAddresses(sequence: nextSequence()), "list addresses")
         var found: [PresentAddress] = []
@@ -82,7 +81,7 @@ package struct NetlinkSocket: ~Copyable {
         }
     }
 
-    /// Whether the interface is up and has a carrier.
+    /// Returns whether the interface is up and has a carrier.
     package mutating func isUp(interface: UInt32) throws(SystemError) -> Bool {
         try send(NetlinkRequest.link(interface: interface, sequence: nextSequence()), "ask for the interface")
         while true {
@@ -96,7 +95,8 @@ package struct NetlinkSocket: ~Copyable {
         }
     }
 
-    /// The next batch of messages; waits for one. A socket that listens to groups waits without end.
+    /// Blocks until a datagram arrives and returns its messages. A socket that only listens to multicast groups has no
+    /// timeout.
     package borrowing func receive(_ operation: String) throws(SystemError) -> [NetlinkEvent] {
         try withUnsafeTemporaryAllocation(byteCount: Self.receiveBufferBytes, alignment: 8) {
             buffer throws(SystemError) in

@@ -2,15 +2,15 @@ import CLinux
 import Glibc
 import Posix
 
-/// A packet socket on one interface, for packets without their link's header (packet(7)). No call blocks.
+/// A non-blocking AF_PACKET socket on one interface, which sends and receives packets without their link-layer header
+/// (packet(7)).
 struct PacketSocket: ~Copyable, Sendable {
-    /// What a link's address may have at the most.
     private static let hardwareBytes = 8
 
     private let descriptor: FileDescriptor
     private let interface: UInt32
 
-    /// Needs CAP_NET_RAW. Nothing is heard before `hear`.
+    /// Opens the socket, which needs CAP_NET_RAW. It receives nothing until `startCapture` is called.
     init(interface: UInt32) throws(SystemError) {
         let flags = Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
         let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue) | flags, 0)
@@ -23,8 +23,8 @@ struct PacketSocket: ~Copyable, Sendable {
 
     var raw: Int32 { descriptor.raw }
 
-    /// The address that the interface has now: bonds and bridges change theirs. Empty on a link without Ethernet addresses,
-    /// which has no neighbours.
+    /// The interface's current MAC address, which bonds and bridges can change. Empty on a link that is not Ethernet
+    /// and so has no neighbours.
     var hardware: [UInt8] {
         var own = sockaddr_ll()
         var length = socklen_t(MemoryLayout<sockaddr_ll>.size)
@@ -35,17 +35,17 @@ struct PacketSocket: ~Copyable, Sendable {
         return isEthernet ? Self.hardware(of: own) : []
     }
 
-    /// Packets of `protocolNumber` from now on, none for 0.
+    /// Starts receiving packets with the EtherType `protocolNumber`. Passing 0 stops the capture.
     borrowing func hear(_ protocolNumber: Int32) throws(SystemError) {
         try Self.bind(raw, Self.address(on: interface, protocolNumber: protocolNumber, []))
     }
 
-    /// Of what is heard from now on.
+    /// Attaches a classic BPF filter, which applies to the packets that arrive from now on.
     borrowing func attach(filter program: [sock_filter]) throws(SystemError) {
         try Socket.attachFilter(raw, program)
     }
 
-    /// `what` is for the error.
+    /// Sends a packet to the MAC address `destination`. `packetName` is used only in the error message.
     borrowing func send(
         _ what: String, _ packet: [UInt8], _ protocolNumber: Int32, to destination: [UInt8]
     ) throws(SystemError) {
@@ -60,7 +60,8 @@ struct PacketSocket: ~Copyable, Sendable {
         guard sent == packet.count else { throw SystemError("send", what) }
     }
 
-    /// A packet, no bytes for one that `buffer` is too small for, and who sent it; nil when none is there.
+    /// Returns the next packet with its EtherType and sender, or nil if none is pending. The bytes are empty if the
+    /// packet does not fit in `buffer`.
     borrowing func receive(
         into buffer: inout [UInt8]
     ) -> (bytes: [UInt8], protocolNumber: Int32, sender: [UInt8])? {

@@ -5,7 +5,7 @@ package struct PresentAddress: Equatable, Sendable {
     package var address: IPAddress
     package var prefixLength: UInt8
     package var interface: UInt32
-    /// Until the kernel takes it off; nil for never.
+    /// The remaining valid lifetime of the address, or nil if it is permanent.
     package var secondsLeft: UInt32?
 
     package init(_ address: IPAddress, prefixLength: UInt8, interface: UInt32, secondsLeft: UInt32? = nil) {
@@ -15,18 +15,18 @@ package struct PresentAddress: Equatable, Sendable {
         self.secondsLeft = secondsLeft
     }
 
-    /// Without a network, as virtual addresses are.
+    /// Whether the prefix length is /32 or /128, as it is for virtual addresses.
     private var isSingle: Bool { prefixLength == (address.isIPv4 ? 32 : 128) }
 
-    /// A node holds it, or did until a moment ago.
+    /// Whether a gwnode guard added the address, judging by its full-length prefix and short lifetime.
     var isHeld: Bool {
         isSingle && secondsLeft.map { $0 <= HeldAddresses.lifetimeSeconds } ?? false
     }
 
     private var isLinkLocal: Bool { !address.isIPv4 && address.high >> 54 == 0xfe80 >> 6 }
 
-    /// Some clouds give a machine an address without a network. It is the only one of its interface then; beside others,
-    /// something has left it that kept virtual addresses.
+    /// Returns whether the address is the machine's own. Some clouds assign a permanent /32 or /128, which is then the
+    /// only address of its family on the interface. Next to other addresses, it is a leftover of some virtual IP tool.
     fileprivate func isOwn(among all: some Sequence<PresentAddress>) -> Bool {
         if isHeld { return false }
         if !isSingle || secondsLeft != nil { return true }
@@ -38,6 +38,6 @@ package struct PresentAddress: Equatable, Sendable {
 }
 
 extension Sequence<PresentAddress> {
-    /// By which the machine itself is reached. The others are virtual ones.
+    /// The machine's own addresses, as opposed to virtual ones.
     package var machineOwn: Set<IPAddress> { Set(lazy.filter { $0.isOwn(among: self) }.map(\.address)) }
 }

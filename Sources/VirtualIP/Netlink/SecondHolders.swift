@@ -1,18 +1,17 @@
 import Posix
 
-/// Finds out whether another machine answers for an address that this one holds.
+/// Decides whether another machine answers for an address that this one holds. This is a pure state machine.
 ///
-/// A pure core: neighbours are asked a moment after the claim and then from time to time. One answer may be late, of a
-/// former holder; whoever answers twice has the address.
+/// An address is probed shortly after it is claimed, and then periodically. A single reply may be a late one from the
+/// previous holder, so only a second reply confirms a conflict.
 package struct SecondHolders: Sendable {
     package typealias Hardware = [UInt8]
 
-    /// From a claim to the first question.
     package static let firstPause = Nanoseconds.milliseconds(200)
-    /// From a first answer to the question that settles it.
+    /// The delay between a first reply and the probe that confirms the conflict.
     package static let doubtPause = Nanoseconds.milliseconds(500)
     package static let longPause = Nanoseconds.seconds(10)
-    /// So many questions without an answer, and the other machine is gone.
+    /// A conflict is cleared after this many consecutive probes without a reply.
     private static let silences = 3
 
     private struct Watch: Equatable, Sendable {
@@ -27,7 +26,6 @@ package struct SecondHolders: Sendable {
 
     package init() {}
 
-    /// The addresses that this machine holds from now on.
     package mutating func hold(_ addresses: Set<IPAddress>, at now: Instant) {
         watches = watches.filter { addresses.contains($0.key) }
         for address in addresses where watches[address] == nil {
@@ -35,10 +33,9 @@ package struct SecondHolders: Sendable {
         }
     }
 
-    /// When `questions` has something.
     package var nextDeadline: Instant { watches.values.map(\.nextQuestion).min() ?? .distantFuture }
 
-    /// For whose holders the neighbours are to be asked now.
+    /// Returns the addresses to probe now, and schedules their next probes.
     package mutating func questions(at now: Instant) -> [IPAddress] {
         let due = watches.filter { now >= $0.value.nextQuestion }.keys
         for address in due { Self.ask(&watches[address]!, at: now) }
@@ -51,7 +48,7 @@ package struct SecondHolders: Sendable {
         watch.nextQuestion = now + (watch.suspect == nil || watch.isCertain ? longPause : doubtPause)
     }
 
-    /// Another machine has said that it has `address`.
+    /// Records that the machine with the MAC address `mac` claims to have `address`.
     package mutating func heard(_ address: IPAddress, from hardware: Hardware, at now: Instant) {
         guard var watch = watches[address] else { return }
         watch.unanswered = 0
@@ -64,6 +61,6 @@ package struct SecondHolders: Sendable {
         watches[address] = watch
     }
 
-    /// Who else has which address.
+    /// The MAC address of the other machine for each address with a confirmed conflict.
     package var found: [IPAddress: Hardware] { watches.compactMapValues { $0.isCertain ? $0.suspect : nil } }
 }

@@ -2,10 +2,9 @@ import Posix
 import Raft
 import Synchronization
 
-/// Addresses that leave this node without leadership, and to whom.
+/// A set of virtual addresses that move to another node without a change of leadership.
 package struct Departure: Equatable, Sendable {
     package var addresses: Set<IPAddress>
-    /// Nil while it is not known.
     package var nextHolder: NodeID?
 
     package init(_ addresses: Set<IPAddress> = [], to nextHolder: NodeID? = nil) {
@@ -14,14 +13,14 @@ package struct Departure: Equatable, Sendable {
     }
 }
 
-/// Which addresses are about to leave this node by themselves, without leadership, and whose clients have left: between
-/// the consensus thread, which wants it, and the mover, which does it.
+/// Coordinates address moves that involve no change of leadership. The consensus thread requests a move, and the mover
+/// thread performs it and reports when the clients have been evacuated.
 package final class AddressDepartures: Sendable {
     private struct State {
         var wanted = Departure()
         var isBegun = false
         var deserted: Set<IPAddress> = []
-        /// What of `deserted` has been on this machine ever since.
+        /// The evacuated addresses that have stayed on this machine without interruption since their evacuation.
         var remaining: Set<IPAddress> = []
     }
 
@@ -29,13 +28,14 @@ package final class AddressDepartures: Sendable {
 
     package init() {}
 
-    /// Whose clients have gone ahead, or been told and had the time to leave.
+    /// The addresses whose clients have been migrated, or were told to reconnect and had time to do so.
     package var deserted: Set<IPAddress> { state.withLock { $0.deserted } }
 
-    /// Whether all of them have been off this machine since; they may be back.
+    /// Whether every evacuated address has left this machine at some point, even if it has since come back.
     package var haveLeft: Bool { state.withLock { $0.remaining.isEmpty } }
 
-    /// To be told at each turn, so that no absence is too short to be seen. True when the mover has something to begin.
+    /// Updates the requested move. Call it on every turn, so that even a brief absence of an address is noticed.
+    /// Returns true if the mover has a move to start.
     package func want(_ departure: Departure, held: [IPAddress]) -> Bool {
         state.withLock { state in
             state.wanted = departure
@@ -44,7 +44,7 @@ package final class AddressDepartures: Sendable {
         }
     }
 
-    /// Nil when there is nothing to do, or it is being done.
+    /// Starts the requested move. Returns nil if none is requested or one is already in progress.
     package func begin() -> Departure? {
         state.withLock { state in
             guard !state.wanted.addresses.isEmpty, !state.isBegun else { return nil }
@@ -53,14 +53,12 @@ package final class AddressDepartures: Sendable {
         }
     }
 
-    /// False when the addresses are to go elsewhere now, or to stay.
     package func isWanted(_ departure: Departure) -> Bool {
         state.withLock { state in
             state.wanted.nextHolder == departure.nextHolder && departure.addresses.isSubset(of: state.wanted.addresses)
         }
     }
 
-    /// The clients have gone ahead, or had the time to leave: from now on the addresses may.
     package func note(deserted addresses: Set<IPAddress>) {
         state.withLock { ($0.deserted, $0.remaining) = (addresses, addresses) }
     }

@@ -1,14 +1,16 @@
 import Posix
 import Raft
 
-/// Which virtual addresses are not the leader's own: replicated, so that a new leader knows who may hold what.
+/// Records that the leader has lent a virtual address to a node. Loans are replicated, so that a new leader knows who
+/// may hold which address.
 package struct Loan: Equatable, Sendable {
     package var node: NodeID
-    /// The leader wants it back, once the clients have left.
+    /// Whether the leader wants the address back once its clients have been evacuated.
     package var isRecalled: Bool
-    /// Grants of it may be long: one of both nodes is being upgraded, or was a moment ago.
+    /// Whether long grants are allowed, because the leader or the borrower is being upgraded or just was.
     package var isLong: Bool
-    /// No two loans of a cluster's life have the same, so that a change which comes late finds what it meant, or nothing.
+    /// A version number that is unique over the cluster's lifetime, so that a delayed change applies to the intended
+    /// loan or not at all.
     package var number: UInt64
 
     package init(_ node: NodeID, isRecalled: Bool = false, isLong: Bool = false, number: UInt64) {
@@ -19,26 +21,27 @@ package struct Loan: Equatable, Sendable {
     }
 }
 
-/// What a change makes of an address.
+/// The state into which an `AddressLoanChange` puts a virtual address.
 package enum LoanAim: Equatable, Sendable {
-    /// The leader's own, as at first.
+    /// The address is not lent, so the leader holds it. This is the initial state.
     case own
     case lent(NodeID)
     case recalled(NodeID)
-    /// The same loan, of which long grants may be given.
+    /// Keeps the loan and allows long grants for it.
     case long
-    /// The same loan, of which none are left.
+    /// Keeps the loan and disallows long grants, all of which have expired.
     case short
 }
 
-/// A leader's change of a loan. Nothing changes where another one came first, or in a later term.
+/// A leader's compare-and-swap update of a loan. It has no effect if another change came first or if it is appended in
+/// a later term.
 package struct LoanChange: Equatable, Sendable {
     package var address: IPAddress
     package var from: Loan?
     package var to: LoanAim
-    /// In which the leader knew that no third node may hold the address.
+    /// The term in which the leader established that no third node may hold the address.
     package var term: Term
-    /// Stamped by whoever proposes it.
+    /// The wall-clock time of the change, set by the proposer.
     package var at = WallTime(millisecondsSince1970: 0)
 
     package init(_ address: IPAddress, from: Loan?, to: LoanAim, term: Term) {
@@ -49,10 +52,10 @@ package struct LoanChange: Equatable, Sendable {
     }
 }
 
-/// The loans of a cluster.
+/// The replicated table of a cluster's virtual address loans.
 package struct Loans: Equatable, Sendable {
     package private(set) var all: [IPAddress: Loan]
-    /// So far.
+    /// The number of changes applied so far, from which loan numbers are taken.
     package private(set) var changes: UInt64
 
     package init(_ all: [IPAddress: Loan] = [:], changes: UInt64 = 0) {
@@ -60,8 +63,8 @@ package struct Loans: Equatable, Sendable {
         self.changes = changes
     }
 
-    /// False when nothing changes, because another change came first. The caller has seen to it that this one was appended
-    /// in its term.
+    /// Applies the change, or returns false if another change came first. The caller must have checked that the change
+    /// was appended in its own term.
     package mutating func apply(_ change: LoanChange) -> Bool {
         let former = change.from
         guard all[change.address] == former else { return false }
@@ -83,14 +86,13 @@ package struct Loans: Equatable, Sendable {
         all[address]?.number = changes
     }
 
-    /// Whether the node with this status may hold `addresses` next after `node`: `node` leads, and hands leadership over or
-    /// lends the addresses, or it was lent them and this node leads.
+    /// Returns whether `node` may hand `addresses` to the node with the status `raft`. Either `node` is the leader,
+    /// which transfers leadership or lends the addresses, or it is their borrower and returns them to the leader.
     package func pass(_ addresses: Set<IPAddress>, from node: NodeID, to raft: Status) -> Bool {
         if raft.leader == node { return raft.id != node }
         return raft.role == .leader && addresses.allSatisfy { all[$0]?.node == node }
     }
 
-    /// Nothing is lent any more.
     package mutating func clear() { all = [:] }
 }
 

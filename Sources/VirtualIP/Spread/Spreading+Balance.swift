@@ -1,10 +1,11 @@
 import Posix
 import Raft
 
-/// Who should have which address, once nothing else is to be done.
+/// Balances the virtual addresses across the nodes when no other loan change is pending.
 extension Spreading {
-    /// One address at a time goes from who has most to who has least, when all is calm. It is not yet where the leader has
-    /// just taken an address from a node that lost it: the connections of its clients are being rebuilt.
+    /// Moves one address at a time from the node with the most to the node with the fewest, while the cluster is
+    /// stable. It is not stable right after a borrower lost an address, because the leader is still rebuilding those
+    /// connections.
     func balance(_ conditions: Conditions, _ lead: inout Lead, _ turn: inout Turn) {
         noteWellBeing(conditions, &lead)
         if let leaving = lead.leaving {
@@ -42,7 +43,8 @@ extension Spreading {
         }
     }
 
-    /// An own address on its way to another node, from the first word to its clients. False when it stays, or has gone.
+    /// Advances the move of one of the leader's addresses to a borrower, starting with the evacuation of its clients.
+    /// Returns false once the move is complete or cancelled.
     private func carryOn(
         _ leaving: Leaving, _ conditions: Conditions, _ lead: inout Lead, _ turn: inout Turn
     ) -> Bool {

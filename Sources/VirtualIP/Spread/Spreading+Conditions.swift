@@ -2,27 +2,25 @@ import Posix
 import Raft
 
 extension Spreading {
-    /// What the decision depends on.
+    /// A snapshot of the inputs from which the spreader decides which addresses to hold and to lend.
     package struct Conditions: Sendable {
         package var now: Instant
         package var raft: Status
-        /// The addresses of the configuration.
         package var addresses: [IPAddress]
         package var isSpread: Bool
         package var loans: [IPAddress: Loan]
-        /// These are to hold nothing while others can.
+        /// The nodes that should hold no address as long as other nodes can.
         package var drained: Set<NodeID>
-        /// These nodes must hold nothing and do not know it, so the leader recalls their loans.
+        /// The nodes that must hold no address but do not know that themselves, so the leader recalls their loans.
         package var barred: Set<NodeID>
-        /// What may be on this machine.
+        /// The virtual addresses that may still be assigned on this machine.
         package var occupied: Set<IPAddress>
-        /// Whose clients have left, as `Turn.departing` asked for.
+        /// The addresses whose clients have been evacuated, as `Decision.departing` requested.
         package var deserted: Set<IPAddress>
-        /// What this machine can not hold.
+        /// The addresses that this machine failed to claim.
         package var refused: Set<IPAddress>
-        /// Nothing keeps this node from holding addresses.
         package var isAble: Bool
-        /// Another process is about to take the place of this one.
+        /// Whether an upgrade is about to replace this process.
         package var pauses: Bool
 
         package init(
@@ -46,26 +44,25 @@ extension Spreading {
     }
 
     package struct Turn: Sendable {
-        /// By which this node holds its share.
+        /// The lease under which this node holds its share of the addresses.
         package var lease: Lease?
         package var share = AddressShare.all
         package var lent: [NodeID: [Right]] = [:]
-        /// To whom for long.
         package var long: Set<NodeID> = []
-        /// Nil where this node takes no part in lending.
+        /// The request that this node sends to the leader as a borrower, or nil if it takes no part in lending.
         package var wish: BorrowerWish?
-        /// To be proposed; what is not applied comes again.
+        /// The loan changes to propose. A change that is not applied is returned again later.
         package var changes: [LoanChange] = []
-        /// Addresses that are about to leave this node: their clients are to go along, or to be told.
+        /// The addresses that are about to leave this node. Their clients must be migrated or told to reconnect.
         package var departing: Set<IPAddress> = []
-        /// Who holds these next; nil while that is not known.
+        /// The node that will hold the `departing` addresses, or nil while that is unknown.
         package var nextHolder: NodeID?
         package var deadline = Instant.distantFuture
     }
 }
 
 extension Spreading.Conditions {
-    /// In an order that is the same everywhere.
+    /// The loans sorted by address, so that their order is deterministic.
     var sortedLoans: [(address: IPAddress, loan: Loan)] {
         loans.sorted { Right($0.key) < Right($1.key) }.map { ($0.key, $0.value) }
     }

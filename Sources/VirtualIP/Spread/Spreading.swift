@@ -1,40 +1,41 @@
 import Posix
 import Raft
 
-/// Decides which virtual addresses this node holds when they are spread over the nodes, and what it lends as the leader.
+/// Decides which virtual addresses this node holds when they are spread across the nodes, and which it lends as the
+/// leader.
 ///
-/// The leader holds, by its lease, every address that is not lent. A loan is replicated before the borrower may use it,
-/// and used only while the leader renews it (`Raft.lend`). Rules that keep two nodes from holding one address:
-/// - An address is lent only when no other borrower may use it any more, and granted when it is off this machine.
-/// - An address that the borrower lost, gave back or did not renew is the leader's again once the borrower can not use
-///   it any more; the loan ends after that, and is never granted again in this term.
-/// - A new leader goes by the loans: it renews them. It takes one back at once only from the leader before it, whose
-///   grants ended with its lease; any other after all grants of earlier terms.
-/// - A long grant (`Loan.isLong`) is given only when the log says that there may be one, so a new leader waits longer.
+/// The leader holds every address that is not lent, under its lease. A loan is replicated before the borrower may use
+/// it, and is usable only while the leader renews its grant (`Raft.lend`). These rules keep two nodes from holding one
+/// address:
+/// - An address is lent only when no other borrower can still use it, and is granted only once it is off the leader's
+///   machine.
+/// - An address that the borrower lost, returned or did not renew goes back to the leader once the borrower can no
+///   longer use it. The loan ends after that, and is never granted again in this term.
+/// - A new leader honours and renews the existing loans. It reclaims a loan immediately only from the previous leader,
+///   whose grants ended with its lease. For any other, it waits until all grants of earlier terms have expired.
+/// - A long grant (`AddressLoan.isLong`) is given only once the log allows it, so that a new leader knows to wait
+///   longer.
 package struct Spreading: Sendable {
-    /// How long a node has to be well before it is lent an address. Doubles each time that it loses another one, up to
-    /// `longestCalm` times as much.
+    /// How long a node must be healthy before it is lent an address. The period doubles with each further address that
+    /// the node loses, up to `maxBackoffFactor` times this value.
     package static let calm = Nanoseconds.seconds(3)
     static let longestCalm: UInt64 = 20
-    /// A node that was not heard for so long is not well.
+    /// A peer that has been silent for this long does not count as healthy.
     static let silence = Nanoseconds.milliseconds(250)
-    /// A proposal that was not applied for so long is made again.
     private static let proposalPatience = Nanoseconds.seconds(1)
 
-    /// How this leader's term goes.
+    /// The lending state that a leader keeps for the duration of its term.
     struct Lead: Sendable {
         let term: Term
-        /// Loans that are not renewed any more in this term.
+        /// The loans whose grants are no longer renewed in this term.
         var ended: [IPAddress: Loan] = [:]
-        /// When a loan was first granted by this leader.
         var begun: [IPAddress: Instant] = [:]
         var proposed: [IPAddress: Proposed] = [:]
-        /// Loans that may be short ones at any moment, as was proposed.
+        /// The loans for which a change to short grants has been proposed, and may be applied at any moment.
         var shortened: [IPAddress: Loan] = [:]
-        /// Since when a node is well.
         var wellSince: [NodeID: Instant] = [:]
         var losses: [NodeID: UInt64] = [:]
-        /// When a node last lost one.
+        /// The last time at which a borrower lost an address unexpectedly.
         var lostAt: Instant?
         var leaving: Leaving?
     }
@@ -51,7 +52,8 @@ package struct Spreading: Sendable {
 
     let calm: Nanoseconds
     private var lead: Lead?
-    /// Their connections are at the leader, whose grants name them until it has heard that.
+    /// The borrowed addresses whose connections have already moved to the leader. The leader's grants still list them
+    /// until it learns of the return.
     private var givenBack: Set<IPAddress> = []
 
     package init(calm: Nanoseconds = Spreading.calm) { self.calm = calm }
@@ -76,14 +78,15 @@ package struct Spreading: Sendable {
         return lend(conditions, by: lease)
     }
 
-    /// The former process of this leader held that, and this one has not lent anything yet.
+    /// Keeps the addresses that this leader's old process held, until the new process is ready to make lending
+    /// decisions.
     private func goOn(_ conditions: Conditions, _ lease: Lease) -> Turn {
         Turn(lease: lease, share: .own(conditions.occupied.sorted { Right($0) < Right($1) }))
     }
 
     // MARK: Borrowing
 
-    /// What this node has been lent, and nothing else.
+    /// Decides as a borrower, which holds only the addresses that the leader currently grants to it.
     private mutating func borrow(_ conditions: Conditions) -> Turn {
         let id = conditions.raft.id
         let isDrained = conditions.drained.contains(id)
@@ -148,7 +151,6 @@ package struct Spreading: Sendable {
         return lead
     }
 
-    /// Whether a loan goes on.
     private func isGood(_ loan: Loan, of address: IPAddress, _ conditions: Conditions, _ lead: Lead) -> Bool {
         guard conditions.addresses.contains(address), conditions.raft.membership.contains(loan.node),
             let peer = conditions.raft.peer(loan.node)
@@ -160,7 +162,7 @@ package struct Spreading: Sendable {
         return peer.granted.contains(right) || conditions.now < patience(for: loan, since: begun, conditions.raft)
     }
 
-    /// Until then a borrower that is alive has answered, and no grant of an earlier term is left.
+    /// Returns the time by which a live borrower has confirmed its grant and all grants of earlier terms have expired.
     private func patience(for loan: Loan, since begun: Instant, _ raft: Status) -> Instant {
         max(inheritedUntil(loan, raft), begun + raft.lending.grantGuard)
     }
@@ -169,8 +171,8 @@ package struct Spreading: Sendable {
         loan.isLong ? raft.lending.longInheritedUntil : raft.lending.inheritedUntil
     }
 
-    /// Of the leader before this one, which used nothing of it after its lease. A long grant that it had before it led
-    /// may last longer than that.
+    /// Returns whether the loan belongs to the previous leader, which stops using it when its lease ends. Long loans
+    /// are excluded, because a long grant from before that leadership can outlast the lease.
     private func isOfFormerLeader(_ loan: Loan, _ raft: Status) -> Bool {
         loan.node == raft.lending.formerLeader && !loan.isLong
     }
@@ -186,7 +188,7 @@ package struct Spreading: Sendable {
         lead.lostAt = now
     }
 
-    /// Whether a loan has ended, for the borrower too.
+    /// Returns whether the address's loan has ended and the borrower can no longer be using it.
     private func isFree(_ address: IPAddress, _ conditions: Conditions, _ lead: Lead) -> Bool {
         guard let loan = lead.ended[address], !conditions.raft.isClaimed(address) else { return false }
         return isOfFormerLeader(loan, conditions.raft) || conditions.now >= inheritedUntil(loan, conditions.raft)
@@ -208,8 +210,8 @@ package struct Spreading: Sendable {
         }
     }
 
-    /// Before another process takes the place of a borrower's or of this one, its grants get long. What is proposed comes
-    /// first, and may be applied late: no long grant is given once a loan may be a short one.
+    /// Switches loans to long grants before the borrower or the leader is upgraded, and back afterwards. A proposal may
+    /// be applied at any later time, so no long grant is given once a switch back has been proposed.
     private func setLength(_ conditions: Conditions, _ lead: inout Lead, _ turn: inout Turn) {
         let raft = conditions.raft
         for (address, loan) in conditions.sortedLoans where lead.ended[address] == nil {

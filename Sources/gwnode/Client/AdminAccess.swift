@@ -3,16 +3,16 @@ import Glibc
 import Posix
 import TLS
 
-/// Which nodes a command asks, as the command line has it.
+/// The command-line options that select which nodes a command contacts and how it authenticates to their admin API.
 package struct AdminAccess: Equatable, Sendable {
-    /// From `--admin`.
+    /// The admin API endpoints given with `--admin`.
     package var addresses: [AdminPlace]?
-    /// From `--config`.
+    /// The path of the node file given with `--config`.
     package var configPath: String?
 
-    /// From `--token-file`.
+    /// The path given with `--token-file`.
     package var tokenPath: String?
-    /// From `--ca`, `--certificate` and `--key`.
+    /// The TLS client files given with `--ca`, `--certificate` and `--key`.
     package var certificate: NodeCertificateFiles?
 
     package init(
@@ -25,10 +25,11 @@ package struct AdminAccess: Equatable, Sendable {
         self.certificate = certificate
     }
 
-    /// Where the demo and the shipped three-node configuration have them.
+    /// The admin API endpoints of the demo and of the shipped three-node configuration.
     package static let standard = (UInt16(8091)...8093).map { AdminPlace.tcp(HostPort(host: "127.0.0.1", port: $0)) }
 
-    /// Reads `HOST:PORT[,...]`, or `unix:PATH` among them; `source` says where it is from.
+    /// Parses a comma-separated list of `HOST:PORT` or `unix:PATH` endpoints. `source` names the option or environment
+    /// variable in error messages.
     package static func addresses(_ list: String, source: String) throws(UsageError) -> [AdminPlace] {
         var addresses: [AdminPlace] = []
         for part in list.split(separator: ",", omittingEmptySubsequences: false) {
@@ -42,7 +43,8 @@ package struct AdminAccess: Equatable, Sendable {
         return addresses
     }
 
-    /// This machine's socket first: those of the peers are on others.
+    /// Returns the admin API endpoints in a node file. The local Unix socket comes first, because the peers' sockets
+    /// are on other machines.
     private static func addresses(of node: NodeConfiguration) -> [AdminPlace] {
         var addresses: [AdminPlace] = []
         if case .unix = node.admin { addresses.append(node.admin) }
@@ -50,7 +52,7 @@ package struct AdminAccess: Equatable, Sendable {
         return addresses
     }
 
-    /// What stands in the environment: GWNODE_ADMIN and GWNODE_TOKEN_FILE; an empty value is none.
+    /// The values of the environment variables GWNODE_ADMIN and GWNODE_TOKEN_FILE. An empty value counts as unset.
     package struct Environment: Sendable {
         var addresses: String?
         var tokenPath: String?
@@ -61,8 +63,9 @@ package struct AdminAccess: Equatable, Sendable {
         }
     }
 
-    /// The nodes to ask, in order, with the token to show. The token of a node file counts unless another is named.
-    /// What is asked `ofOneNode` may be answered by no other.
+    /// Creates an admin API client with the endpoints to try, in order, and the credentials to present. The node file's
+    /// token is used unless the user names another. With `singleNode`, exactly one endpoint must be selected, so that
+    /// no other node can respond.
     package func client(
         _ environment: Environment, ofOneNode: Bool = false
     ) throws(CommandFailure) -> ClusterClient {

@@ -1,16 +1,16 @@
 import Gateway
 import Posix
 
-/// A request to a node's admin API.
+/// A request that a command sends to a node's admin API.
 package struct AdminCall: Sendable {
     package var method: HTTPMethod
-    /// Path and query, percent-encoded.
+    /// The request target: path and query, percent-encoded.
     package var target: String
     package var body: [UInt8]
     package var ifMatch: String?
     package var ifNoneMatch: String?
     package var token: AdminToken?
-    /// For the whole exchange.
+    /// The timeout for the complete exchange, from connecting to the end of the response.
     package var timeout: Nanoseconds
 
     package init(
@@ -32,11 +32,12 @@ package struct AdminCall: Sendable {
         return AdminCall(method: .get, target: target, timeout: timeout)
     }
 
-    /// A node gives up on a read of its own accord before this timeout, and says why.
+    /// The client's timeout for reads. The node's own timeout is shorter, so the client receives an error response with
+    /// the reason.
     static let readTimeout = Nanoseconds.seconds(5)
-    /// Of several nodes one may hang; the status is to come from another one then.
+    /// The timeout for status requests. It is short so that the client moves on to the next node if one hangs.
     static let statusTimeout = Nanoseconds.seconds(2)
-    /// A node gives up on agreement of its own accord before this timeout.
+    /// The client's timeout for writes. The node stops waiting for the commit before this timeout expires.
     private static let agreementTimeout = Nanoseconds.seconds(40)
 
     static func put(_ target: String, _ body: [UInt8], ifMatch: String? = nil) -> AdminCall {
@@ -53,7 +54,9 @@ package struct AdminCall: Sendable {
 }
 
 extension AdminCall {
-    /// - Parameter host: as which the node knows itself.
+    /// Returns the request in HTTP/1.1 wire format.
+    ///
+    /// - Parameter host: The value of the Host header, which the node must recognize as one of its own names.
     func message(to host: String) -> [UInt8] {
         var fields: [HTTPCall.Field] = []
         if let token { fields.append(("Authorization", "Bearer \(token.text)")) }

@@ -3,7 +3,6 @@ import Glibc
 import Posix
 import TLS
 
-/// What a node answered.
 package struct AdminAnswer: Equatable, Sendable {
     package var status: UInt16
     package var entityTag: String?
@@ -16,11 +15,11 @@ package struct AdminAnswer: Equatable, Sendable {
     }
 }
 
-/// Why there is no answer.
+/// The reason why a request to an admin API got no response.
 package enum AdminExchangeError: Error, Equatable, Sendable {
-    /// The request never left this machine, so another node can be asked.
+    /// The request was never sent, so it is safe to retry on another node.
     case notSent(String)
-    /// The node may have carried out the request.
+    /// The request was sent but no valid response arrived. The node may have executed the request.
     case noAnswer(String)
 
     package var reason: String {
@@ -30,12 +29,11 @@ package enum AdminExchangeError: Error, Equatable, Sendable {
     }
 }
 
-/// One request on a connection of its own, with a deadline and a bound on the answer.
+/// Performs one admin API request on a new connection, with a deadline and a limit on the response size.
 package enum AdminExchange {
     private static let connectTimeout = Nanoseconds.seconds(1)
     private static let answerLimit = SnapshotArchive.byteLimit
 
-    /// Sends `call` to `address` and waits for the answer.
     package static func run(
         _ call: AdminCall, at endpoint: AdminPlace, as identity: AdminIdentity? = nil
     ) throws(AdminExchangeError) -> AdminAnswer {
@@ -50,13 +48,13 @@ package enum AdminExchange {
             guard answer["Content-Length"] != nil else { throw .tooLong(limit: answerLimit) }
             return AdminAnswer(status: UInt16(answer.status), entityTag: answer["ETag"], body: answer.body)
         } catch {
-            // A node that lets nobody in says so after the handshake (RFC 8446, section 4.4.2), and has read no request.
+            // In TLS 1.3, a server rejects a client certificate only after the client has finished its handshake (RFC
+            // 8446, section 4.4.2). The node has not read the request in that case.
             if case .notSecured = error, !connection.hasReceived { throw .notSent(reason(error)) }
             throw .noAnswer(reason(error))
         }
     }
 
-    /// An endpoint whose name has been resolved.
     private enum Place {
         case tcp(SocketAddress)
         case unix(String)
@@ -71,7 +69,7 @@ package enum AdminExchange {
             }
         }
 
-        /// The numeric address is one that a node always takes for its own.
+        /// The value for the Host header. It is the numeric address, which a node always accepts as its own.
         var host: String {
             switch self {
             case .tcp(let address): "\(address)"
@@ -98,7 +96,7 @@ package enum AdminExchange {
         }
     }
 
-    /// Finds out that a node of the cluster is at the other end.
+    /// Performs the TLS handshake and verifies that the server's certificate belongs to a node of the same cluster.
     private static func secure(
         _ connection: HTTPCallConnection, _ identity: AdminIdentity
     ) throws(HTTPCallFailure) {
@@ -110,7 +108,7 @@ package enum AdminExchange {
         }
     }
 
-    /// In the words of a command that names the node itself.
+    /// Describes the error without the node's address, which the caller adds to the message.
     private static func reason(_ failure: HTTPCallFailure) -> String {
         switch failure {
         case .unknownHost(_, let reason): reason

@@ -1,10 +1,10 @@
 import Gateway
 import TLS
 
-/// What a command shows to admin APIs that speak TLS.
+/// The client certificate and CA that a command uses for admin APIs that require TLS.
 package struct AdminIdentity: Sendable {
     let context: TLSContext
-    /// Of the certificate; other clusters' nodes are not believed.
+    /// The cluster named in the client certificate. Nodes of other clusters are not trusted.
     let cluster: String
 
     package init(_ files: NodeCertificateFiles, allowsPipes: Bool) throws(TLSFailure) {

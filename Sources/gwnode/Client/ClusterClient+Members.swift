@@ -4,12 +4,12 @@ import Posix
 
 extension ClusterClient {
     private static var pauseMilliseconds: Int32 { 50 }
-    /// Requests under way may finish first.
+    /// The time to wait for a leadership transfer. It includes the time that in-flight requests get to finish first.
     private static let transferTime = NodeConfiguration.longestMoveTimeout + .seconds(5)
-    /// Another node can win the election, or the wanted one can resign at once.
+    /// A transfer is retried because another node can win the election, or the target can resign immediately.
     private static let transferAttempts = 3
 
-    /// The member of that name or id.
+    /// Looks up a cluster member by name, or else by ID.
     package func member(_ text: String) throws(CommandFailure) -> StatusDocument.Node {
         let nodes = try status().nodes
         if let node = nodes.first(where: { $0.name == text }) ?? nodes.first(where: { "\($0.id)" == text }) {
@@ -20,7 +20,8 @@ extension ClusterClient {
             .failure, printable("no node \(text) in this cluster; its nodes are \(known)"))
     }
 
-    /// Returns when `target` leads; without one, when another node leads than in `before`.
+    /// Transfers leadership and waits until `target` is the leader. If `target` is nil, any leader other than the one
+    /// in `before` will do.
     func transferLeadership(
         from before: StatusDocument, to target: UInt64?
     ) throws(CommandFailure) -> (leader: StatusDocument.Node, StatusDocument) {
@@ -39,7 +40,7 @@ extension ClusterClient {
         throw CommandFailure(.failure, "leadership did not move: \(state); try again")
     }
 
-    /// Asks for the status until it is as wanted; false when it is not in time.
+    /// Polls the cluster status until there is a quorum and `condition` holds. Returns false on timeout.
     func wait(
         _ limit: Nanoseconds, until isAsWanted: (StatusDocument) -> Bool
     ) throws(CommandFailure) -> Bool {

@@ -1,13 +1,13 @@
 import FoundationEssentials
 import Gateway
 
-/// The cluster behind several admin addresses, of which any may be dead.
+/// An admin API client that tries several nodes in order, because any of them may be down.
 package struct ClusterClient: Sendable {
     private let addresses: [AdminPlace]
     private let token: AdminToken?
     private let exchange: @Sendable (AdminCall, AdminPlace) throws(AdminExchangeError) -> AdminAnswer
 
-    /// With `identity`, nodes that are asked by address are asked by TLS.
+    /// Creates a client. If `identity` is set, TCP endpoints are contacted over TLS.
     package init(addresses: [AdminPlace], token: AdminToken? = nil, identity: AdminIdentity? = nil) {
         self.init(addresses: addresses, token: token) { call, place throws(AdminExchangeError) in
             try AdminExchange.run(call, at: place, as: identity)
@@ -23,12 +23,12 @@ package struct ClusterClient: Sendable {
         self.exchange = exchange
     }
 
-    /// The same for one node alone.
+    /// Returns a copy of this client that contacts only `endpoint`.
     func asking(_ place: AdminPlace) -> ClusterClient {
         ClusterClient(addresses: [place], token: token, exchange: exchange)
     }
 
-    /// The status as the first node that sees a quorum has it, else as the first node that answers has it.
+    /// Returns the status from the first node that has a quorum, or else from the first node that responds.
     package func status(
         _ consistency: AdminServices.Consistency = .linearizable
     ) throws(CommandFailure) -> StatusDocument {
@@ -48,7 +48,8 @@ package struct ClusterClient: Sendable {
         throw Self.unreachable(failures)
     }
 
-    /// The same for the nodes that know feature levels: older ones ignore the parameters that they do not know.
+    /// Returns a copy of this client without the nodes that predate feature levels, because those nodes silently ignore
+    /// unknown parameters.
     package func askingNewNodes(for what: String) throws(CommandFailure) -> ClusterClient {
         var old: [String] = []
         let new = addresses.filter { address in
@@ -65,8 +66,8 @@ package struct ClusterClient: Sendable {
         return ClusterClient(addresses: new, token: token, exchange: exchange)
     }
 
-    /// Asks one node after the other until one carries out `call`. A request that may have been carried out is not
-    /// repeated unless it only reads.
+    /// Tries the nodes in order until one executes `request`. A request that may already have been executed is retried
+    /// only if it is a GET.
     package func ask(_ call: AdminCall) throws(CommandFailure) -> AdminAnswer {
         var failures: [String] = []
         var refusal: CommandFailure?
@@ -85,7 +86,7 @@ package struct ClusterClient: Sendable {
         throw refusal ?? Self.unreachable(failures)
     }
 
-    /// Asks for a document as `ask` does.
+    /// Sends `request` to the first available node and decodes the JSON response body as `type`.
     package func ask<Document: Decodable>(
         for type: Document.Type, _ call: AdminCall
     ) throws(CommandFailure) -> Document {
@@ -121,7 +122,8 @@ package struct ClusterClient: Sendable {
             .unreachable, "no node answered (\(reasons)); is a node running, and is --admin or GWNODE_ADMIN correct?")
     }
 
-    /// The validator's lines alone when there are any: they are for programs too.
+    /// Converts an error response into a command error. Validation problems are passed on without a prefix, because
+    /// scripts parse them.
     private static func failure(_ answer: AdminAnswer, from address: AdminPlace) -> CommandFailure {
         let code: ExitCode = answer.status == 503 || answer.status == 504 ? .noQuorum : .failure
         guard let problem = try? JSONDecoder().decode(ProblemDetails.self, from: Data(answer.body)) else {

@@ -1,11 +1,11 @@
 import Gateway
 
-/// Which of the two configuration files some bytes are, by the keys that only one of them has.
+/// The two kinds of configuration file. A file's kind is detected from top-level keys that only one kind has.
 package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     case node
     case gateway
 
-    /// What editors check such a file by.
+    /// The JSON Schema with which editors validate this kind of file.
     var schema: String {
         switch self {
         case .node: JSONSchema.node
@@ -16,7 +16,8 @@ package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
     private static let nodeKeys: Set<String> = ["cluster", "node", "peers", "dataDirectory", "admin", "gatewayFile"]
     private static let gatewayKeys: Set<String> = ["listeners", "routes", "upstreams", "virtualAddresses", "clients"]
 
-    /// The kinds whose keys are among those of the file; none for what is unreadable, which its reader explains.
+    /// Returns the kinds whose keys occur in the file. The set is empty if the file does not parse; the configuration
+    /// reader reports that error.
     private static func kinds(of bytes: [UInt8]) -> Set<ConfigurationFileKind> {
         guard let value = try? JSON5Parser.parse(bytes), case .object(let members) = value.content else { return [] }
         let keys = members.map(\.key)
@@ -24,10 +25,10 @@ package enum ConfigurationFileKind: String, Hashable, Sendable, CaseIterable {
             [(Self.node, nodeKeys), (.gateway, gatewayKeys)].filter { !$0.1.isDisjoint(with: keys) }.map(\.0))
     }
 
-    /// What a file most probably is that can be either.
+    /// Guesses the kind of a configuration file. A file without any node file keys counts as a gateway file.
     init(of bytes: [UInt8]) { self = Self.kinds(of: bytes).contains(.node) ? .node : .gateway }
 
-    /// What is wrong when the file at `path` has to be of this kind; nil when it may be.
+    /// Returns an error message if the file is clearly of the other kind, and nil otherwise.
     func objection(to bytes: [UInt8], at path: String) -> String? {
         let kinds = Self.kinds(of: bytes)
         if kinds.isEmpty || kinds.contains(self) { return nil }

@@ -3,18 +3,19 @@ import Gateway
 import Glibc
 import Posix
 
-/// Files that the operator names.
+/// Reads and writes files that the operator names, and turns system errors into messages for the command line.
 package enum File {
-    /// Where a command reads from standard input, or writes to standard output.
+    /// The path argument that stands for standard input or standard output.
     package static let standardStream = "-"
 
-    /// Reads a file of at most the size that a configuration may have.
+    /// Reads a file, up to the maximum size of a configuration file.
     static func read(_ path: String) throws(CommandFailure) -> [UInt8] {
         try read(path, limit: JSON5Parser.Limit.bytes)
     }
 
-    /// Reads a configuration file, with the values of its `${NAME}` from `environment`.
-    /// - Parameter allowsPipes: false for a name that comes from another file.
+    /// Reads a configuration file and substitutes its `${NAME}` references from `environment`.
+    ///
+    /// - Parameter allowsPipes: Pass false if the path comes from another file rather than from the command line.
     static func readConfiguration(
         _ path: String, allowsPipes: Bool = true, in environment: @escaping (String) -> String? = environmentVariable
     ) throws(CommandFailure) -> [UInt8] {
@@ -26,7 +27,7 @@ package enum File {
         }
     }
 
-    /// Reads a configuration file that is to be of `kind`.
+    /// Reads a configuration file, and throws if it is not of the expected `kind`.
     static func readConfiguration(
         _ path: String, as kind: ConfigurationFileKind
     ) throws(CommandFailure) -> [UInt8] {
@@ -35,7 +36,6 @@ package enum File {
         return bytes
     }
 
-    /// Reads a file of at most `limit` bytes.
     static func read(_ path: String, limit: Int, allowsPipes: Bool = true) throws(CommandFailure) -> [UInt8] {
         let source = path == standardStream ? "/dev/stdin" : path
         do throws(SystemError) { return try readFile(source, limit: limit, allowsPipes: allowsPipes) } catch {
@@ -44,11 +44,11 @@ package enum File {
         }
     }
 
-    /// As messages call it.
+    /// Returns the name to use for `path` in messages.
     static func name(of path: String) -> String { path == standardStream ? "standard input" : path }
 
-    /// Writes where the operator wants it: a plain file is replaced as a whole, also behind a link; pipes and devices
-    /// get the bytes.
+    /// Writes `bytes` to `path`. A regular file is replaced atomically, following symbolic links. Pipes and devices are
+    /// written to directly.
     package static func write(
         _ bytes: [UInt8], to path: String, mode: mode_t = 0o600
     ) throws(CommandFailure) {
@@ -68,7 +68,8 @@ package enum File {
         }
     }
 
-    /// Also by one of its other names, such as `/dev/stdout`: what a shell has opened there is not to be replaced.
+    /// Returns whether `path` refers to standard output, including aliases such as `/dev/stdout`. A file that the shell
+    /// has opened for redirection must not be replaced.
     static func isStandardOutput(_ path: String) -> Bool {
         if path == standardStream { return true }
         var (named, own) = (stat(), stat())
@@ -76,7 +77,7 @@ package enum File {
             && named.st_ino == own.st_ino
     }
 
-    /// What a link leads to at last, which need not be there yet.
+    /// Follows symbolic links and returns the final target, which need not exist yet.
     private static func target(of path: String) throws(SystemError) -> String {
         var path = path
         for _ in 0..<40 {
@@ -102,5 +103,4 @@ package enum File {
     }
 }
 
-/// Of this process; nil where it is not set.
 func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }

@@ -3,13 +3,12 @@ import Gateway
 import Glibc
 import Posix
 
-/// Why a name has no address.
 struct ResolutionFailure: Error, CustomStringConvertible {
     let description: String
 }
 
 extension HostPort {
-    /// Its numeric addresses, the best first; at least one.
+    /// Resolves the host with getaddrinfo(3). Returns at least one address, in order of preference.
     func resolved() throws(ResolutionFailure) -> [SocketAddress] {
         if let numericAddress { return [numericAddress] }
         var hints = addrinfo()

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What nobody else should see: typed without being shown, or written into standard input by a script.
+/// Reads a password from the terminal without echo, or from standard input if that is not a terminal.
 enum SecretInput {
     static func read(_ question: String) throws(CommandFailure) -> String {
         guard isatty(STDIN_FILENO) == 1 else {

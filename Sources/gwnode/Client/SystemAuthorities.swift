@@ -1,15 +1,16 @@
 import Glibc
 
-/// OpenSSL looks for the certificate authorities that a system trusts in the folder of the system that it was built for. The
-/// archive brings Debian's along, so other systems have to say where theirs are.
+/// Points OpenSSL at the system's CA certificates. OpenSSL's default path is fixed at build time, and the release
+/// archive ships Debian's build, so other distributions need an explicit path.
 enum SystemAuthorities {
     private static let debianFolder = "/usr/lib/ssl"
-    /// Of Red Hat's systems, SUSE's and Alpine's.
+    /// The locations of the CA bundle on Red Hat, SUSE and Alpine systems.
     private static let files = [
         "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem", "/etc/ssl/certs/ca-certificates.crt",
     ]
 
-    /// Before any other thread runs: it changes the environment. What the operator has set stays.
+    /// Sets SSL_CERT_FILE unless the operator has chosen a trust store. Must be called before any other thread starts,
+    /// because it changes the environment.
     static func find() {
         guard access(debianFolder, F_OK) != 0, getenv("SSL_CERT_DIR") == nil,
             let file = files.first(where: { access($0, R_OK) == 0 })

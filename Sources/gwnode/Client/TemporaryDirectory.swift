@@ -2,9 +2,8 @@ import FoundationEssentials
 import Glibc
 import Posix
 
-/// Folders for what a command needs while it runs.
 enum TemporaryDirectory {
-    /// Makes a new one for this user alone, in TMPDIR or /tmp.
+    /// Creates a directory in TMPDIR or /tmp that only the current user can access, and returns its path.
     static func make(_ name: String) throws(SystemError) -> String {
         let parent = environmentVariable("TMPDIR").flatMap { $0.hasPrefix("/") ? $0 : nil } ?? "/tmp"
         var template = Array("\(parent)/\(name)-XXXXXX".utf8CString)

@@ -1,7 +1,7 @@
-/// Why a command did not do its work.
+/// The error that ends a command, with the exit code and the message to print.
 package struct CommandFailure: Error, Equatable, Sendable {
     package var code: ExitCode
-    /// For people; each is a line of its own.
+    /// The error message for the user, one element per line.
     package var lines: [String]
 
     package init(_ code: ExitCode, _ lines: String...) {

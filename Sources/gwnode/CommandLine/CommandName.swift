@@ -1,4 +1,4 @@
-/// A command of gwnode, as its words say it.
+/// The commands of the gwnode command line. The raw value is the command as the user types it.
 package enum CommandName: String, CaseIterable, Sendable {
     case run
     case proxy
@@ -59,6 +59,6 @@ package enum CommandName: String, CaseIterable, Sendable {
 
     package var words: [String] { rawValue.split(separator: " ").map(String.init) }
 
-    /// Whether commands of two words begin with this one.
+    /// Returns whether `word` is the first word of a two-word command, such as `config` in `config show`.
     static func isGroup(_ word: String) -> Bool { allCases.contains { $0.words.count == 2 && $0.words[0] == word } }
 }

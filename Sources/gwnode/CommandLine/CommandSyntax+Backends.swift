@@ -1,4 +1,3 @@
-/// The commands that change the backends in the configuration.
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(
         "--if-revision", "N", "Fail unless revision N is still in force.")

@@ -1,6 +1,5 @@
 import Gateway
 
-/// The commands about caches.
 extension CommandName {
     static let cachePurgeSyntax = CommandSyntax(
         operands: "[PATH]", operandCount: 0...1,

@@ -1,4 +1,3 @@
-/// The commands that make the nodes' certificates.
 extension CommandName {
     private static let directoryOption = OptionSyntax.value(
         "--directory", "DIR", "Directory of ca.crt and ca.key. Default: the current directory.")

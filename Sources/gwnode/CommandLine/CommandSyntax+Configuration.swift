@@ -1,9 +1,8 @@
-/// The commands about the gateway configuration and what happened.
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(
         "--if-revision", "N", "Fail unless revision N is still in force.")
 
-    /// Of the commands that read configuration files.
+    /// The help sentence on environment variables, shared by the commands that read configuration files.
     static let environmentDetails =
         "`${NAME}` in a file is replaced with the environment variable NAME; write `$${` for a literal `${`."
 

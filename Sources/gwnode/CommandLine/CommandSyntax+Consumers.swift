@@ -1,6 +1,5 @@
 import Gateway
 
-/// The commands about consumers.
 extension CommandName {
     static let consumersListSyntax = CommandSyntax(
         options: accessOptions + [formatOption, staleOption],

@@ -1,6 +1,5 @@
 import Gateway
 
-/// The commands about keys.
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(
         "--if-revision", "N", "Fail unless the key is still at revision N.")

@@ -1,4 +1,3 @@
-/// The commands about members and the leader.
 extension CommandName {
     static let membersListSyntax = CommandSyntax(
         options: accessOptions + [formatOption],

@@ -1,4 +1,3 @@
-/// The command that needs no file.
 extension CommandName {
     static let proxySyntax = CommandSyntax(
         options: [

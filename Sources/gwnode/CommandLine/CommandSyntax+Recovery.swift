@@ -1,4 +1,3 @@
-/// The commands for backups, and for the day on which nothing else helps.
 extension CommandName {
     private static let confirmation = OptionSyntax.flag("--yes", "Do it. Without --yes, only print what would happen.")
 

@@ -1,6 +1,5 @@
 import Gateway
 
-/// The commands that concern routes.
 extension CommandName {
     private static let ifRevision = OptionSyntax.value(
         "--if-revision", "N", "Fail unless revision N is still in force.")

@@ -1,11 +1,11 @@
-/// An option that a command declares.
+/// The declaration of a command-line option, used for parsing and for help texts.
 package struct OptionSyntax: Sendable {
-    /// With its dashes.
+    /// The option's name, including its leading dashes.
     package var name: String
-    /// What stands for the value in the help; nil for an option without a value.
+    /// The placeholder for the option's value in the help, such as `FILE`. Nil for a flag that takes no value.
     package var value: String?
     package var summary: String
-    /// Given several times, it has all values, with commas between them.
+    /// Whether the option may be given several times. Its values are then joined with commas.
     package var repeats = false
 
     static func flag(_ name: String, _ summary: String) -> OptionSyntax {
@@ -21,17 +21,17 @@ package struct OptionSyntax: Sendable {
     }
 }
 
-/// What a command takes, and what its help says.
+/// The operands, options and help text of a command.
 package struct CommandSyntax: Sendable {
-    /// As the help shows them, such as `FILE...`.
+    /// The operands as the help shows them, such as `FILE...`.
     package var operands = ""
     package var operandCount: ClosedRange<Int> = 0...0
     package var options: [OptionSyntax] = []
-    /// One line.
+    /// A one-line description of the command.
     package var summary: String
-    /// An empty line separates paragraphs.
+    /// The long help text. An empty line separates paragraphs.
     package var details = ""
-    /// Command lines, each with a comment.
+    /// Example command lines, each with a description.
     package var examples: [(line: String, meaning: String)] = []
 
     var paragraphs: [String] { details.split(separator: "\n\n").map(String.init) }
@@ -117,7 +117,7 @@ extension CommandName {
         Nodes to ask, in this order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the demo's 127.0.0.1:8091 to 8093.
         """
 
-    /// For admin APIs with `adminTls`; `--config` brings them along.
+    /// The options for admin APIs with `adminTls`. With `--config`, the node file supplies these files instead.
     static let certificateOptions: [OptionSyntax] = [
         .value("--ca", "FILE", "Connect with TLS and trust this CA. Needs --certificate and --key."),
         .value("--certificate", "FILE", "Client certificate: an operator's or a node's."),
@@ -132,7 +132,7 @@ extension CommandName {
     static let staleOption = OptionSyntax.flag(
         "--stale", "Accept the asked node's own data, which may be old. Works without a quorum.")
 
-    /// For what takes something away from clients.
+    /// The `--yes` option of commands that can disrupt service to clients.
     static let yesOption = OptionSyntax.flag(
         "--yes", "Do not ask for confirmation. Without a terminal, gwnode never asks and only warns.")
 

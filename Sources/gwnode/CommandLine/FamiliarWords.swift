@@ -1,6 +1,7 @@
-/// Words that people bring along from other programs, and what they find here.
+/// Maps commands and options that users know from other tools to their gwnode equivalents.
 enum FamiliarWords {
-    /// Nil for a word that needs no other answer than its likeness to a command.
+    /// Returns a hint for a command known from other tools, or nil if the caller should fall back to a spelling
+    /// suggestion.
     static func answer(to command: String) -> String? {
         switch command {
         case "reload":
@@ -24,7 +25,8 @@ enum FamiliarWords {
         }
     }
 
-    /// The option that a command has for one by which other programs choose their output.
+    /// Translates `--json`, `-o` and `--output` to `--format`. Returns nil for other options, and if the command has no
+    /// `--format`.
     static func option(_ name: String, _ value: String?, for syntax: CommandSyntax) -> (name: String, value: String?)? {
         guard syntax.options.contains(where: { $0.name == "--format" }) else { return nil }
         switch name {

@@ -1,4 +1,4 @@
-/// What `gwnode help` prints.
+/// Formats the output of `gwnode help`.
 package enum HelpText {
     private static let width = 80
     private static let indent = "  "
@@ -21,7 +21,7 @@ package enum HelpText {
             """
     }
 
-    /// The commands that begin with one word.
+    /// Returns the help for a command group, such as `config`, which lists the group's subcommands.
     package static func group(_ word: String) -> String {
         let commands = CommandName.allCases.filter { $0.words.count == 2 && $0.words[0] == word }
         return """
@@ -58,7 +58,7 @@ package enum HelpText {
         [option.name, option.value].compactMap(\.self).joined(separator: " ")
     }
 
-    /// The right column is wrapped.
+    /// Lays out rows in two columns and word-wraps the right column.
     private static func columns(_ rows: [(left: String, right: String)], leftWidth: Int? = nil) -> String {
         let leftWidth = leftWidth ?? rows.map(\.left.count).max() ?? 0
         let start = indent.count + leftWidth + 2
@@ -69,7 +69,7 @@ package enum HelpText {
         }.joined(separator: "\n")
     }
 
-    /// Broken between words; a word that is longer than a line has one of its own.
+    /// Word-wraps text to `width` columns. A word longer than that gets a line of its own.
     static func lines(of text: String, width: Int) -> [String] {
         var lines: [String] = []
         var line = ""

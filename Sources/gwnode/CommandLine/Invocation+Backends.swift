@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension Invocation {
-    /// `backend add`, `weight` and `remove`.
+    /// Parses the arguments of `backend add`, `backend weight` and `backend remove`.
     static func backendEdit(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let backend = BackendKey(upstream: parsed.operands[0], address: try address(parsed.operands[1]))
         let (access, revision) = (try access(parsed), try revision("--if-revision", parsed))

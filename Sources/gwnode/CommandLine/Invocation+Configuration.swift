@@ -23,7 +23,8 @@ extension Invocation {
         return revision
     }
 
-    /// What the history shows of it: one line, without the sign that divides it from the author.
+    /// Returns the validated `--message` value. The configuration history requires a single short line without control
+    /// characters.
     static func message(_ parsed: ParsedArguments) throws(UsageError) -> String? {
         guard let message = parsed.value("--message") else { return nil }
         guard message.utf8.count <= 160,

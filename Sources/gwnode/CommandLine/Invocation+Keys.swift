@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// Where the value of a key comes from.
+/// The source of the value for `gwnode keys put`: a command-line argument or a file.
 package enum KeyValue: Equatable, Sendable {
     case text(String)
     case file(String)

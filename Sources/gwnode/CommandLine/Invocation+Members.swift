@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension Invocation {
-    /// `members add`: the node's own `--admin` takes the name of the option that elsewhere says whom to ask.
+    /// Parses `members add`. Here `--admin` is the new node's address, so `--ask` selects the nodes to contact.
     static func addition(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let idText = try required("--id", parsed)
         guard let number = Int(idText), NodeConfiguration.nodeIDs.contains(number) else {

@@ -17,7 +17,7 @@ extension Invocation {
             prints: parsed.has("--print"))
     }
 
-    /// Also as browsers show it, and with a port alone.
+    /// Parses a `--to` value: `HOST:PORT`, an `http://` URL, or a port alone, which means 127.0.0.1.
     private static func target(_ text: String) throws(UsageError) -> HostPort {
         if text.hasPrefix("https://") {
             throw UsageError(
@@ -41,7 +41,7 @@ extension Invocation {
         throw UsageError("--listen \(printable(text)) is not [IP]:PORT, as in :8080 or 127.0.0.1:8080")
     }
 
-    /// Of `3000` and `:3000`.
+    /// Parses a port written as `3000` or `:3000`. Returns nil for anything else.
     private static func port(_ text: String) -> UInt16? {
         let digits = text.hasPrefix(":") ? text.dropFirst() : text[...]
         guard digits.utf8.allSatisfy({ 0x30...0x39 ~= $0 }), let port = UInt16(digits), port > 0 else { return nil }

@@ -2,15 +2,14 @@ import Gateway
 import Posix
 import TLS
 
-/// What the command line asks for, with every value read.
+/// A fully parsed and validated command line.
 package enum Invocation: Equatable, Sendable {
     case help(CommandName?)
-    /// Of the commands that begin with this word.
     case helpOfGroup(String)
     case version
     case manual
     case reference
-    /// Of one of the configuration files, for editors.
+    /// Prints the JSON Schema of a configuration file, for editors.
     case schema(of: ConfigurationFileKind)
     case completions(ShellCompletion)
     case run(configPath: String)
@@ -22,7 +21,7 @@ package enum Invocation: Equatable, Sendable {
     case showConfiguration(AdminAccess, Revision?, AdminServices.Consistency)
     case applyConfiguration(AdminAccess, file: String, ifRevision: Revision?, message: String?)
     case listHistory(AdminAccess, OutputFormat, AdminServices.Consistency)
-    /// `exitCode`: a difference is told by it.
+    /// Prints a diff of two configuration revisions. If `exitCode` is set, differences make the command exit with 1.
     case compareRevisions(AdminAccess, from: Revision?, to: Revision?, AdminServices.Consistency, exitCode: Bool)
     case compareFile(AdminAccess, from: Revision?, file: String, AdminServices.Consistency, exitCode: Bool)
     case rollBack(AdminAccess, to: Revision?, ifRevision: Revision?)
@@ -31,7 +30,7 @@ package enum Invocation: Equatable, Sendable {
     case events(AdminAccess, OutputFormat, AdminServices.Consistency, follow: Bool)
     case listBackends(AdminAccess, OutputFormat)
     case setMode(AdminAccess, BackendMode, upstream: String?, SocketAddress, isConfirmed: Bool)
-    /// Nil for the weight: as it is, or 1.
+    /// Adds a backend or changes its weight. A nil weight keeps the current weight, or means 1 for a new backend.
     case putBackend(AdminAccess, BackendKey, weight: Int?, mustExist: Bool, ifRevision: Revision?)
     case removeBackend(AdminAccess, BackendKey, ifRevision: Revision?, isConfirmed: Bool)
     case register(AdminAccess, RegistrationKey, Registration)
@@ -64,11 +63,11 @@ package enum Invocation: Equatable, Sendable {
     case purgeCache(AdminAccess, CachePurgeDocument)
     case saveSnapshot(AdminAccess, file: String, AdminServices.Consistency)
     case showSnapshot(file: String)
-    /// Without `isConfirmed` only what would be done is shown.
+    /// Restores a backup into a node's data directory. Without `isConfirmed`, this is a dry run.
     case restoreSnapshot(file: String, configPath: String, token: String?, isConfirmed: Bool)
     case forceNewCluster(configPath: String, isConfirmed: Bool)
 
-    /// `arguments` are those after the program's name.
+    /// Parses the command line. `arguments` does not include the program name.
     package init(_ arguments: [String]) throws(UsageError) {
         if arguments.count == 2, ["--help", "-h"].contains(arguments[1]), CommandName.isGroup(arguments[0]) {
             self = .helpOfGroup(arguments[0])
@@ -194,7 +193,7 @@ package enum Invocation: Equatable, Sendable {
         return .demoBackend(listen: listen, name: name)
     }
 
-    /// `option` names the nodes to ask.
+    /// Parses the options for connecting to the admin API. `option` is the name of the option that lists the endpoints.
     static func access(_ parsed: ParsedArguments, option: String = "--admin") throws(UsageError) -> AdminAccess {
         let configPath = parsed.value("--config")
         let token = parsed.value("--token-file")

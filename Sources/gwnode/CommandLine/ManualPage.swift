@@ -1,6 +1,6 @@
-/// gwnode(1), made from the same syntax as `gwnode help`.
+/// Generates the gwnode(1) manual page from the same command declarations as `gwnode help`.
 package enum ManualPage {
-    /// In the man macros of roff (man(7)).
+    /// The manual page as roff source with man(7) macros.
     package static var text: String {
         var lines = [
             ".TH GWNODE 1 \"\" \"gwnode \(gwnodeVersion)\" \"User Commands\"",
@@ -46,7 +46,7 @@ package enum ManualPage {
         return lines
     }
 
-    /// A line of text in which roff finds no request and changes no character.
+    /// Escapes text as a single line that roff prints literally and does not interpret as a request.
     private static func escaped(_ text: String) -> String {
         let line = text.replacing("\\", with: "\\e").replacing("-", with: "\\-").replacing("\n", with: " ")
         return line.hasPrefix(".") || line.hasPrefix("'") ? "\\&" + line : line

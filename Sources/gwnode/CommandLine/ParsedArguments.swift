@@ -1,22 +1,22 @@
 import Gateway
 import Posix
 
-/// A mistake in the command line, in one line that says what would be right.
+/// An invalid command line, with a one-line message that says how to correct it.
 package struct UsageError: Error, Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }
 }
 
-/// A command line taken apart by the syntax of its command.
+/// A command line split into command, operands and options according to the command's syntax.
 package struct ParsedArguments: Sendable {
     package private(set) var command: CommandName
     package private(set) var operands: [String] = []
     package private(set) var wantsHelp = false
     private var values: [String: [String]] = [:]
 
-    /// `arguments` are those after the program's name. An option takes its value as `--name value` or
-    /// `--name=value`; after `--` there are operands only.
+    /// Parses `arguments`, which does not include the program name. Option values are written as `--name value` or
+    /// `--name=value`. Everything after `--` is an operand.
     package init(_ arguments: [String]) throws(UsageError) {
         var rest = arguments[...]
         command = try Self.takeCommand(&rest)
@@ -104,7 +104,7 @@ package struct ParsedArguments: Sendable {
     }
 }
 
-/// `did you mean ...?` when a candidate is near, else where to look.
+/// Returns "did you mean ...?" if a candidate is spelled similarly to `word`, and otherwise a pointer to the help.
 private func advice(_ word: String, _ candidates: [String], _ help: String) -> String {
     if let near = Spelling.closest(to: word, among: candidates) { return "did you mean \(near)?" }
     return "see `\(help)`"

@@ -1,4 +1,4 @@
-/// What makes a shell complete gwnode's commands, options and files.
+/// Generates shell completion scripts for gwnode's commands, options and file arguments.
 package enum ShellCompletion: String, Hashable, Sendable, CaseIterable {
     case bash
     case zsh
@@ -7,7 +7,7 @@ package enum ShellCompletion: String, Hashable, Sendable, CaseIterable {
     package var script: String {
         switch self {
         case .bash: Self.bashScript
-        // zsh runs bash's completions (`bashcompinit`, in zshcompsys).
+        // zsh can run bash completion functions through `bashcompinit`; see zshcompsys(1).
         case .zsh: "#compdef gwnode\nautoload -U +X bashcompinit && bashcompinit\n" + Self.bashScript
         case .fish: Self.fishScript
         }
@@ -15,10 +15,10 @@ package enum ShellCompletion: String, Hashable, Sendable, CaseIterable {
 
     private static let formats = OutputFormat.allCases.map(\.rawValue).joined(separator: " ")
 
-    /// First words, each once, in the order of the help.
+    /// The distinct first words of all commands, in declaration order.
     private static let firstWords = unique(CommandName.allCases.map { $0.words[0] })
 
-    /// The second words of the commands that have two.
+    /// The command groups, such as `config`, each with its subcommands.
     private static let families = firstWords.compactMap { first -> (first: String, verbs: [String])? in
         let verbs = CommandName.allCases.filter { $0.words.count == 2 && $0.words[0] == first }.map { $0.words[1] }
         return verbs.isEmpty ? nil : (first, verbs)
@@ -94,7 +94,7 @@ package enum ShellCompletion: String, Hashable, Sendable, CaseIterable {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// For single quotes of fish, in which a backslash escapes.
+    /// Escapes text for a single-quoted fish string, in which backslash is an escape character.
     private static func quoted(_ text: String) -> String {
         text.replacing("\\", with: "\\\\").replacing("'", with: "\\'")
     }

@@ -2,7 +2,6 @@ import FoundationEssentials
 import Gateway
 import Posix
 
-/// `gwnode backend list`, `add`, `weight`, `remove`, and the modes.
 enum BackendCommands {
     static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandFailure) -> ExitCode {
         let upstreams = try client.status().upstreams

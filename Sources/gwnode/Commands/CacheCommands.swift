@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// `gwnode cache purge`.
 enum CacheCommands {
     static func purge(_ client: ClusterClient, _ document: CachePurgeDocument) throws(CommandFailure)
         -> ExitCode

@@ -5,7 +5,6 @@ import Posix
 import Raft
 import TLS
 
-/// `gwnode certificates init` and `issue`.
 enum CertificateCommands {
     static func makeAuthority(in directory: String, days: Int) throws(CommandFailure) -> ExitCode {
         let files = AuthorityFiles(directory: directory)
@@ -86,7 +85,8 @@ enum CertificateCommands {
         try File.write(certificate.text, to: files.certificate, mode: 0o644)
     }
 
-    /// Under which names and addresses others reach the node.
+    /// Returns the host names and IP addresses at which the peer is reached, for its certificate's subject alternative
+    /// names.
     private static func hosts(of peer: NodeConfiguration.Peer) -> [String] {
         var hosts: [String] = []
         for host in [peer.raft.host, peer.admin.host ?? peer.raft.host] where !hosts.contains(host) {
@@ -113,7 +113,7 @@ enum CertificateCommands {
     }
 
     private static func refuseExisting(_ paths: [String], cure: String) throws(CommandFailure) {
-        // A link counts although it leads nowhere: somebody else may have put it there.
+        // lstat makes a dangling symbolic link count as existing, because another user may have planted it.
         var status = stat()
         for path in paths where lstat(path, &status) == 0 {
             throw CommandFailure(.failure, "\(path) exists; nothing was changed; \(cure)")
@@ -127,14 +127,12 @@ enum CertificateCommands {
     }
 }
 
-/// Where an authority lies.
 private struct AuthorityFiles {
     let directory: String
     var certificate: String { directory + "/ca.crt" }
     var key: String { directory + "/ca.key" }
 }
 
-/// Where the certificate of a node, or of an operator, is put.
 private struct MemberFiles {
     let directory: String
     let name: String

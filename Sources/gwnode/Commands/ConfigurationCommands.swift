@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// `gwnode config show`, `apply`, `history`, `diff` and `rollback`.
 enum ConfigurationCommands {
     static func show(
         _ client: ClusterClient, _ revision: Revision?, _ consistency: AdminServices.Consistency
@@ -13,7 +12,7 @@ enum ConfigurationCommands {
         return .success
     }
 
-    /// Backends that are not in the text because they registered themselves.
+    /// Tells the user if there are self-registered backends, which do not appear in the configuration text.
     private static func noteRegistrations(_ client: ClusterClient) throws(CommandFailure) {
         let count = try client.status(.stale).upstreams.flatMap(\.backends).count { $0.registration != nil }
         if count > 0 {
@@ -53,7 +52,7 @@ enum ConfigurationCommands {
         return .success
     }
 
-    /// Whether nothing differs.
+    /// Prints the diff between two revisions. Returns true if they are identical.
     static func compare(
         _ client: ClusterClient, from: Revision?, to: Revision?, _ consistency: AdminServices.Consistency
     ) throws(CommandFailure) -> Bool {
@@ -63,7 +62,7 @@ enum ConfigurationCommands {
         return answer.body.isEmpty
     }
 
-    /// Whether nothing differs.
+    /// Prints the diff between a revision and a local file. Returns true if they are identical.
     static func compare(
         _ client: ClusterClient, from: Revision?, file: String, _ consistency: AdminServices.Consistency
     ) throws(CommandFailure) -> Bool {

@@ -1,10 +1,11 @@
 import Glibc
 import Posix
 
-/// Asks before a command takes away what clients need.
+/// Asks the operator for confirmation before a command disrupts service to clients.
 enum Consent {
-    /// `consequences` say what follows, each in a sentence without its end; none: nothing is asked. Where nobody can
-    /// answer, a warning is all: scripts go on working.
+    /// Prompts for confirmation unless `consequences` is empty, and throws if the operator declines. Each consequence
+    /// is a sentence without its final period. Without a terminal, only a warning is printed, so that scripts keep
+    /// working.
     static func obtain(for deed: String, _ consequences: [String], isConfirmed: Bool) throws(CommandFailure) {
         guard !consequences.isEmpty, !isConfirmed else { return }
         let text = printable(consequences.joined(separator: "; "))

@@ -1,8 +1,8 @@
 import Gateway
 
-/// What clients lose by a change, as the status has it before.
+/// Predicts from the current cluster status how a change would affect clients.
 package enum Consequences {
-    /// Of a backend that takes no more requests: upstreams that have no other.
+    /// Returns a warning for each of `upstreams` in which `address` is the last usable backend.
     package static func taking(_ address: String, off upstreams: [String], in status: StatusDocument) -> [String] {
         status.upstreams.filter { upstreams.contains($0.name) }.compactMap { upstream in
             func isUsable(_ backend: StatusDocument.Backend) -> Bool {
@@ -15,7 +15,7 @@ package enum Consequences {
         }
     }
 
-    /// Of a voter that is removed: a majority of those that are left is needed, and none may be missing any more.
+    /// Returns a warning if the cluster could not tolerate another failure after this voter is removed.
     package static func removing(_ member: StatusDocument.Node, from status: StatusDocument) -> [String] {
         guard member.member == .voter else { return [] }
         let left = status.nodes.filter { $0.id != member.id && $0.member == .voter && $0.transition != .leaving }

@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// `gwnode consumers list`, `add`, `key`, `password` and `remove`.
 enum ConsumerCommands {
     static func list(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency
@@ -39,7 +38,7 @@ enum ConsumerCommands {
         return .success
     }
 
-    /// The key stands alone on the last line, for scripts.
+    /// Creates an API key and prints it alone on the last line of the output, so that scripts can extract it.
     static func makeKey(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
         let answer = try client.ask(for: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
         Terminal.write(printable("New key for \(name). It is shown only now:") + "\n")

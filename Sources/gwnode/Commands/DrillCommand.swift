@@ -2,7 +2,7 @@ import Gateway
 import Glibc
 import Posix
 
-/// `gwnode drill`.
+/// Implements `gwnode drill`, which injects faults into the leader and measures the failover.
 enum DrillCommand {
     static func run(
         _ client: ClusterClient, _ kind: DrillKind, count: Int, isConfirmed: Bool
@@ -48,7 +48,8 @@ enum DrillCommand {
         return exit
     }
 
-    /// Where clients ask: the first virtual address, at the first listener that speaks plain HTTP.
+    /// Returns the address for test traffic: the first virtual address, with the port of the first plaintext HTTP
+    /// listener.
     private static func service(
         _ client: ClusterClient, _ status: StatusDocument
     ) throws(CommandFailure) -> SocketAddress {
@@ -71,7 +72,7 @@ enum DrillCommand {
         return SocketAddress(ip: address, port: listener.port)
     }
 
-    /// Refuses before anything is broken.
+    /// Throws if this kind of drill cannot run here, before any fault is injected.
     private static func expectPossible(_ kind: DrillKind, _ status: StatusDocument) throws(CommandFailure) {
         guard kind.isFault else { return }
         let voters = status.nodes.filter { $0.member == .voter }
@@ -85,7 +86,7 @@ enum DrillCommand {
             throw CommandFailure(
                 .failure, "cut needs nodes on different machines; on one machine, use --kind kill or stop")
         }
-        // A round begins when all are back.
+        // A round starts only when all nodes are up, so tell the user which ones the drill is waiting for.
         for node in status.nodes where !node.alive {
             Terminal.note("waiting for \(printable(node.name)), which is down")
         }
@@ -94,7 +95,7 @@ enum DrillCommand {
         do throws(NetworkCut.Failure) { _ = try NetworkCut() } catch { throw CommandFailure(.failure, error.reason) }
     }
 
-    /// A demo, or something like it.
+    /// Returns whether all nodes use loopback addresses, as in the demo.
     private static func isOnOneMachine(_ status: StatusDocument) -> Bool {
         status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
     }

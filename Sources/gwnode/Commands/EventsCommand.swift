@@ -3,7 +3,6 @@ import Gateway
 import Glibc
 import Posix
 
-/// `gwnode events`.
 enum EventsCommand {
     private static let pollMicroseconds: UInt32 = 500_000
 
@@ -13,7 +12,7 @@ enum EventsCommand {
         var last = try show(client, format, consistency, after: 0)
         while follow {
             usleep(pollMicroseconds)
-            // A cluster in trouble is the reason to look: what one node has is better than no answer.
+            // Operators follow events when the cluster is in trouble, so use stale reads, which work without a quorum.
             do throws(CommandFailure) { last = try show(client, format, .stale, after: last) } catch {
                 guard error.code == .unreachable else { throw error }
             }
@@ -21,7 +20,7 @@ enum EventsCommand {
         return .success
     }
 
-    /// Prints what came after the event `sequence`; returns the number of the last event.
+    /// Prints the events after number `sequence` and returns the number of the last event.
     private static func show(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
         after sequence: UInt64
@@ -36,11 +35,11 @@ enum EventsCommand {
                 Terminal.write("\(printable(event.at))  \(printable(event.text))\n")
             }
         }
-        // A node that trails behind another knows less; what was printed once is not printed again.
+        // A lagging node reports an older last event. Never move the cursor back, or events would be printed twice.
         return max(sequence, document.last)
     }
 
-    /// JSON in one line, so that the output can be read while it grows.
+    /// Encodes an event as a single line of JSON, so that the output can be parsed as a stream.
     private static func line(_ event: EventsDocument.Event) -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

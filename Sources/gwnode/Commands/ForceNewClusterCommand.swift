@@ -3,7 +3,8 @@ import Glibc
 import Posix
 import Raft
 
-/// `gwnode force-new-cluster`.
+/// Implements `gwnode force-new-cluster`, which makes a stopped node the only member of its cluster after quorum is
+/// lost.
 enum ForceNewClusterCommand {
     static func run(configPath: String, isConfirmed: Bool) throws(CommandFailure) -> ExitCode {
         let stopped = try StoppedNode(configPath: configPath)
@@ -35,7 +36,7 @@ enum ForceNewClusterCommand {
         return .success
     }
 
-    /// What the node has and what has to be done.
+    /// The commands that remove all other members, with descriptions of the recovered state for the operator.
     private struct Plan {
         var commands: [[UInt8]]
         var others: String

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Gateway
 import Posix
 
-/// `gwnode keys list`, `get`, `put` and `delete`.
+/// Implements `gwnode keys list`, `get`, `put` and `delete`.
 enum KeyCommands {
     static func list(
         _ client: ClusterClient, prefix: String, _ format: OutputFormat, _ consistency: AdminServices.Consistency

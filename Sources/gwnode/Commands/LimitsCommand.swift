@@ -1,6 +1,6 @@
 import Gateway
 
-/// `gwnode limits`.
+/// Implements `gwnode limits`, which lists the clients that are at or near a rate limit.
 enum LimitsCommand {
     static func run(_ client: ClusterClient, _ format: OutputFormat) throws(CommandFailure) -> ExitCode {
         let keys = try client.ask(for: LiveDocument.self, .get("/v1/live")).limits ?? []

@@ -2,7 +2,6 @@ import FoundationEssentials
 import Gateway
 import Posix
 
-/// `gwnode members list`, `add`, `promote` and `remove`.
 enum MemberCommands {
     private static let removalTime = Nanoseconds.seconds(10)
 
@@ -38,7 +37,7 @@ enum MemberCommands {
         return .success
     }
 
-    /// Returns when the node is no member any more.
+    /// Removes a node from the cluster and waits until it is no longer a member.
     static func remove(
         _ client: ClusterClient, _ node: String, isConfirmed: Bool
     ) throws(CommandFailure) -> ExitCode {
@@ -65,9 +64,8 @@ enum MemberCommands {
     }
 }
 
-/// `gwnode leader transfer`.
 enum LeaderCommands {
-    /// Returns when another node leads, the wanted one if there is one.
+    /// Transfers leadership and waits until `node` is the leader, or any other node if `node` is nil.
     static func transfer(_ client: ClusterClient, to node: String?) throws(CommandFailure) -> ExitCode {
         let before = try client.status()
         var target: StatusDocument.Node?

@@ -1,12 +1,13 @@
 import Gateway
 import Posix
 
-/// `gwnode node drain` and `node undrain`.
+/// Implements `gwnode node drain` and `gwnode node undrain`.
 enum NodeCommands {
-    /// Requests under way may finish first.
+    /// The time to wait for a node to drain. It includes the time that in-flight requests get to finish first.
     private static let moveTime = NodeConfiguration.longestMoveTimeout + .seconds(5)
 
-    /// Returns when the node neither leads nor holds an address, or no other node could.
+    /// Drains a node and waits until it is neither the leader nor the holder of a virtual address, or until no other
+    /// node could take over.
     static func drain(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.put("/v1/members/\(member.id)/drain", []))
@@ -38,7 +39,7 @@ enum NodeCommands {
         return .success
     }
 
-    /// Whether another node could take over.
+    /// Returns whether a healthy voter other than `node` could become the leader.
     private static func hasCandidate(_ status: StatusDocument, of node: UInt64) -> Bool {
         status.nodes.contains { candidate in
             candidate.id != node && candidate.member == .voter && candidate.alive && !candidate.drained

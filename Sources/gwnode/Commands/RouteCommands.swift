@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// `gwnode explain` and `gwnode route weight`.
+/// Implements `gwnode explain` and `gwnode route weight`.
 enum RouteCommands {
     static func explain(
         _ client: ClusterClient, _ request: ExplainedRequest, _ format: OutputFormat,

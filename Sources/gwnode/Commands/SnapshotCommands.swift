@@ -3,7 +3,6 @@ import Glibc
 import Posix
 import Raft
 
-/// `gwnode snapshot save`, `show` and `restore`.
 enum SnapshotCommands {
     static func save(
         _ client: ClusterClient, to file: String, _ consistency: AdminServices.Consistency
@@ -14,7 +13,7 @@ enum SnapshotCommands {
         let isPiped = File.isStandardOutput(file)
         try File.write(answer.body, to: file)
         let line = "\(isPiped ? "standard output" : printable(file)): \(summary(of: archive))"
-        // Standard output holds the backup and nothing else.
+        // If the backup goes to standard output, the summary must go to standard error.
         if isPiped { Terminal.note(line) } else { Terminal.write(line + "\n") }
         return .success
     }

@@ -1,7 +1,6 @@
 import Gateway
 import Glibc
 
-/// `gwnode status`.
 enum StatusCommand {
     private static let watchSeconds: UInt32 = 1
 

@@ -4,8 +4,8 @@ import Glibc
 import Posix
 import Raft
 
-/// The data directory of a node that does not run, as its node file names it. What is done to it is done as its owner,
-/// so that the node can read it afterwards.
+/// Offline access to the data directory of a node that is not running. Changes are made as the directory's owner, so
+/// that the node can read the files afterwards.
 struct StoppedNode: Sendable {
     let configuration: NodeConfiguration
     private let disk = FileSystem()
@@ -38,7 +38,8 @@ struct StoppedNode: Sendable {
         }
     }
 
-    /// What is there, and the change, as `body` wants it: nil leaves all as it is.
+    /// Recovers the node's storage and passes its contents to `body`. If `body` returns a change, the node becomes a
+    /// single-member cluster; nil leaves the storage unchanged.
     func standAlone(
         _ body: (NodeStorage<FileSystem>.Recovered) throws(CommandFailure) -> StandAlone?
     ) throws(CommandFailure) {
@@ -69,7 +70,8 @@ struct StoppedNode: Sendable {
             newIncarnation: .random(in: 1...UInt64.max), created: WallTime.now().description)
     }
 
-    /// As root, takes on the user that the directory belongs to; for good, as the process ends after its one command.
+    /// When running as root, switches to the user that owns the data directory. The switch is permanent, which is fine
+    /// because the process exits after one command.
     private func becomeOwner() throws(CommandFailure) {
         var status = stat()
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }

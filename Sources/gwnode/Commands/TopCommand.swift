@@ -3,11 +3,11 @@ import Gateway
 import Glibc
 import Posix
 
-/// `gwnode top`.
 enum TopCommand {
     private static let intervalMilliseconds: Int32 = 1000
 
-    /// Without a person who looks, one picture is all there is to show.
+    /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
+    /// or standard output is not a terminal.
     static func run(_ client: ClusterClient, _ format: OutputFormat, once: Bool) throws(CommandFailure) -> ExitCode {
         guard !once, format == .table, Terminal.isPerson else { return try show(client, format) }
         let signals: SignalDescriptor
@@ -20,7 +20,7 @@ enum TopCommand {
             draw(client)
             var waiting = pollfd(fd: signals.raw, events: Int16(POLLIN), revents: 0)
             guard poll(&waiting, 1, intervalMilliseconds) > 0, let signal = signals.next() else { continue }
-            // A resized screen is only drawn again.
+            // SIGWINCH only triggers a redraw. The other signals end the command.
             if signal != SIGWINCH { return .success }
         }
     }

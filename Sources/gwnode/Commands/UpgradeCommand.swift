@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// `gwnode upgrade`.
 enum UpgradeCommand {
     static func run(_ client: ClusterClient) throws(CommandFailure) -> ExitCode {
         let node = try client.ask(for: NodeDocument.self, .get("/v1/node"))

@@ -1,15 +1,13 @@
 import Gateway
 import Posix
 
-/// `gwnode validate`.
 package enum ValidateCommand {
-    /// What was found in one file.
     package struct Finding: Sendable {
-        /// What makes the file unusable, one line each.
+        /// The errors that make the file unusable, one line each.
         package var problems: [String]
-        /// What is allowed but probably not meant.
+        /// Warnings about settings that are valid but probably unintended.
         package var advice: [String]
-        /// For a good file, what it is.
+        /// A one-line description of the file, printed if the file is valid.
         package var summary: String
     }
 
@@ -31,8 +29,8 @@ package enum ValidateCommand {
         throw CommandFailure(.failure, lines: problems)
     }
 
-    /// Reads `bytes` as what they are; a node file is also compared with the gateway file that it names, which
-    /// `readOther` fetches.
+    /// Detects the kind of configuration file and validates it. A node file is also checked against the gateway file
+    /// that it names, which `readGatewayFile` loads.
     package static func examine(
         _ bytes: [UInt8], file: String, readOther: (String) throws(CommandFailure) -> [UInt8]
     ) -> Finding {
@@ -62,7 +60,8 @@ package enum ValidateCommand {
         }
     }
 
-    /// A gateway file that is not there is no fault of the node file: it only seeds the first configuration.
+    /// Checks a node file against the gateway file that it names. A missing gateway file is not an error, because that
+    /// file only seeds the first configuration.
     private static func compare(
         _ node: NodeConfiguration, readOther: (String) throws(CommandFailure) -> [UInt8]
     ) throws(ConfigurationProblems) -> (conflicts: [String], warnings: [String]) {

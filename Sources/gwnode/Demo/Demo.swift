@@ -2,15 +2,15 @@ import Gateway
 import Glibc
 import Posix
 
-/// `gwnode demo`: a three-node cluster with sample backends on this machine, to try things on.
+/// Implements `gwnode demo`, which runs a three-node cluster with sample backends on this machine.
 enum Demo {
     private static let startLimit = Nanoseconds.seconds(15)
     private static let pollMilliseconds: Int32 = 200
-    /// From one look at the cluster to the next, when nothing has happened for `liveliness`.
+    /// The interval between status polls once nothing has happened for `activePeriod`.
     private static let calmPause = Nanoseconds.seconds(1)
     private static let liveliness = Nanoseconds.seconds(3)
 
-    /// Runs until ^C.
+    /// Starts the demo cluster and runs it until the user presses ^C.
     static func start(directory: String?, basePort: UInt16) throws(CommandFailure) -> ExitCode {
         do throws(DemoFailure) {
             try run(directory: directory, basePort: basePort)
@@ -64,7 +64,7 @@ enum Demo {
         }
     }
 
-    /// nil when the user stopped the demo while it started.
+    /// Waits until all nodes are up and the virtual address has a holder. Returns nil if the user interrupts the start.
     private static func waitUntilServing(
         _ layout: DemoLayout, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
     ) throws(DemoFailure) -> StatusDocument? {

@@ -1,11 +1,11 @@
 import Gateway
 
-/// Tells what changed from one status of the cluster to the next, one line for each event.
+/// Compares successive cluster statuses and describes each change in one line.
 struct DemoEvents {
     private var last: StatusDocument?
 
     mutating func lines(for status: StatusDocument) -> [String] {
-        // A node that has just started knows less than the one that was asked before.
+        // Ignore a status older than the previous one. It can come from a node that has just restarted.
         if let last, status.term < last.term || status.revision < last.revision { return [] }
         defer { last = status }
         guard let last else { return [] }
@@ -37,8 +37,8 @@ struct DemoEvents {
         }
     }
 
-    /// One backend serves in several upstreams of the demo, which do not all notice at once: it is down from the
-    /// first that calls it down until all call it up.
+    /// Reports backend health and mode changes. A demo backend belongs to several upstreams, whose health checks do not
+    /// all notice at once, so it counts as down while any upstream reports it down.
     private func backends(_ old: StatusDocument, _ new: StatusDocument) -> [String] {
         let (downBefore, downNow) = (downBackends(old), downBackends(new))
         let down = downNow.filter { downBefore[$0.key] == nil }.sorted { $0.key < $1.key }
@@ -46,7 +46,7 @@ struct DemoEvents {
         return down.map { "backend down: \($0.key) (\($0.value))" } + up.map { "backend up: \($0)" } + modes(old, new)
     }
 
-    /// With the reason.
+    /// Returns the unhealthy backends as a map from address to reason.
     private func downBackends(_ status: StatusDocument) -> [String: String] {
         let down = status.upstreams.flatMap(\.backends).filter { !$0.healthy }
         return Dictionary(down.map { ($0.address, $0.reason) }) { first, _ in first }

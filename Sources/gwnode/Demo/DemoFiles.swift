@@ -1,7 +1,8 @@
 import Gateway
 import Posix
 
-/// The files of the demo's cluster. With the standard base port they are those of `cluster-configs/three-node`.
+/// Generates the demo's configuration files. With the default base port, they are identical to those in
+/// `cluster-configs/three-node`.
 extension DemoLayout {
     package func nodeFile(_ node: Int) -> String {
         let peers = (1...Self.nodeCount).map { peer in

@@ -1,12 +1,13 @@
 import Gateway
 import Posix
 
-/// Where everything of a demo is: three nodes and three sample backends on loopback, counted from a base port N.
+/// The addresses and file paths of the demo's three nodes and three sample backends. All ports are offsets from a base
+/// port.
 package struct DemoLayout {
     static let nodeCount = 3
     static let backendCount = 3
     package static let defaultBasePort: UInt16 = 8080
-    /// The highest port is N + 33.
+    /// The valid base ports. The highest port that the demo uses is the base port plus 33.
     static let basePorts: ClosedRange<UInt16> = 1024...65_502
 
     let directory: String
@@ -38,7 +39,7 @@ package struct DemoLayout {
             + (1...DemoLayout.backendCount).map(backend)
     }
 
-    /// The address that something else already listens on, if there is one.
+    /// Tries to bind each of the demo's addresses. Returns the first error, or nil if all are free.
     static func occupiedAddress(basePort: UInt16) -> SystemError? {
         for address in DemoLayout(directory: "", basePort: basePort).addresses {
             do throws(SystemError) { _ = try Socket.listen(on: address) } catch { return error }
@@ -46,7 +47,8 @@ package struct DemoLayout {
         return nil
     }
 
-    /// Files of an earlier demo in the same directory are replaced; its data stays.
+    /// Writes the demo's configuration files. Files of an earlier demo in the same directory are overwritten, but its
+    /// data is kept.
     func writeFiles() throws(DemoFailure) {
         do throws(SystemError) {
             try makeDirectories(directory)
@@ -60,7 +62,6 @@ package struct DemoLayout {
     }
 }
 
-/// Why the demo can not go on, and what to do.
 struct DemoFailure: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }

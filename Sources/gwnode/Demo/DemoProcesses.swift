@@ -2,7 +2,7 @@ import Gateway
 import Glibc
 import Posix
 
-/// The processes of a running demo: three nodes and three sample backends.
+/// Starts, supervises and stops the demo's three nodes and three sample backends.
 struct DemoProcesses {
     private struct Member {
         let title: String
@@ -10,11 +10,12 @@ struct DemoProcesses {
         let log: String
         var process: ChildProcess
         var hasEnded = false
-        /// Since when nobody runs it; nil while it runs, and for good once it has no place in the cluster any more.
+        /// The time since which the process has been down. Nil while it runs, and also after its node was removed from
+        /// the cluster, so that it is not restarted.
         var absentSince: Instant?
     }
 
-    /// After which a killed process is started again: long enough to see what the others do without it.
+    /// The delay before a killed process is restarted. It is long enough for the user to watch the failover.
     static let pause = Nanoseconds.seconds(5)
     private static let lookPause = Nanoseconds.seconds(1)
 
@@ -43,7 +44,7 @@ struct DemoProcesses {
         ["demo-backend", "--listen", layout.backend(number).description, "--name", "b\(number)"]
     }
 
-    /// How a shell calls this program: by its name alone where that finds it.
+    /// The shell command that runs this binary: `gwnode` if PATH resolves to it, and otherwise the quoted full path.
     var program: String {
         let name = "gwnode"
         let folders = (environmentVariable("PATH") ?? "").split(separator: ":")
@@ -56,7 +57,7 @@ struct DemoProcesses {
 
     func pid(_ title: String) -> pid_t? { members.first { $0.title == title }?.process.pid }
 
-    /// One line for each process that ended since the last call.
+    /// Reaps the child processes that have exited since the last call, and returns one message for each.
     mutating func ended() -> [String] {
         var lines: [String] = []
         for index in members.indices where !members[index].hasEnded {
@@ -68,7 +69,8 @@ struct DemoProcesses {
         return lines
     }
 
-    /// Starts what has been gone for `pause`, unless somebody has done that. Says so in a line for each.
+    /// Restarts the processes that have been down for `restartDelay`, unless someone else has restarted them. Returns
+    /// one message for each attempt.
     mutating func startMissing(at now: Instant) -> [String] {
         guard now >= nextLook, members.contains(where: { $0.absentSince != nil }) else { return [] }
         nextLook = now + Self.lookPause
@@ -92,7 +94,7 @@ struct DemoProcesses {
         return lines
     }
 
-    /// Ends every process of the demo, those included that the user started again by a printed command.
+    /// Terminates all demo processes, including those that the user or a drill has restarted.
     mutating func stopAll() {
         let restarted = startedByOthers()
         for member in members { member.process.signal(SIGTERM) }
@@ -126,7 +128,8 @@ struct DemoProcesses {
         }
     }
 
-    /// By the user, or by a drill.
+    /// Returns the demo processes that were restarted by the user or by a drill, and so are not children of this
+    /// process.
     private func startedByOthers() -> [pid_t] {
         let commands =
             (1...DemoLayout.nodeCount).map(nodeArguments) + (1...DemoLayout.backendCount).map(backendArguments)

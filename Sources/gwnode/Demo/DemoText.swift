@@ -1,14 +1,17 @@
 import Gateway
 import Posix
 
-/// What the demo prints when it is up: a tour, whose commands can be pasted one after the other, and where everything is.
+/// The text that the demo prints once it is up: a tour of commands to paste in order, and the addresses of all
+/// processes.
 enum DemoText {
     private struct Step {
         var meaning: String
         var command: String
     }
 
-    /// - Parameter program: How a shell calls this program.
+    /// Returns the demo's welcome text.
+    ///
+    /// - Parameter program: The shell command that runs this binary.
     static func introduction(
         _ layout: DemoLayout, _ processes: DemoProcesses, _ status: StatusDocument, program: String
     ) -> String {

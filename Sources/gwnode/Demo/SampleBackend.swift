@@ -3,10 +3,10 @@ import Gateway
 import Glibc
 import Posix
 
-/// The HTTP server behind `gwnode demo`: answers every request with its name, in the body and in `X-Backend`.
-/// One thread; keep-alive and pipelining; request bodies are read and thrown away.
+/// The HTTP server that `gwnode demo` uses as a backend. It responds to every request with its name, in the body and in
+/// `X-Backend`. It is single-threaded, supports keep-alive and pipelining, and discards request bodies.
 enum SampleBackend {
-    /// Serves until the process is ended.
+    /// Serves requests until the process is terminated.
     static func serve(on address: SocketAddress, name: String) throws(CommandFailure) -> ExitCode {
         ignoreBrokenPipes()
         do throws(SystemError) {
@@ -85,7 +85,7 @@ enum SampleBackend {
 
         var waitsForWriting: Bool { !output.isEmpty }
 
-        /// False when the connection is done.
+        /// Handles a readiness event on the socket. Returns false if the connection should be closed.
         func serve(_ fields: borrowing FieldTable) -> Bool {
             if waitsForWriting {
                 guard flush() else { return false }
@@ -117,7 +117,8 @@ enum SampleBackend {
             input.removeFirst(used)
         }
 
-        /// The bytes of the head, nil when it is not whole yet.
+        /// Parses a request head and queues the response. Returns the number of bytes consumed, or nil if the head is
+        /// incomplete.
         private func takeHead(_ bytes: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable) -> Int? {
             switch RequestParser.parse(bytes, fields: fields, progress: &progress) {
             case .incomplete: return nil
@@ -136,7 +137,7 @@ enum SampleBackend {
             }
         }
 
-        /// The bytes that were used, nil when more are needed.
+        /// Discards request body bytes. Returns the number of bytes consumed, or nil if more input is needed.
         private func takeBody(_ bytes: UnsafeMutableRawBufferPointer) -> Int? {
             guard let progress = try? body?.decode(bytes) else {
                 isLast = true
@@ -153,7 +154,7 @@ enum SampleBackend {
             if !isHead { output += text.utf8 }
         }
 
-        /// False when the connection is broken; what could not be written stays in `output`.
+        /// Writes as much of `output` as the socket accepts. Returns false if the connection is broken.
         private func flush() -> Bool {
             while !output.isEmpty {
                 let count = retryingOnInterrupt {

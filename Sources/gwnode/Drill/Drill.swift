@@ -2,13 +2,12 @@ import Gateway
 import Glibc
 import Posix
 
-/// Why a drill goes no further.
 enum DrillEnd: Error {
     case interrupted
     case failed(String)
 }
 
-/// Signals that end a drill, looked for whenever it waits.
+/// Receives the signals that interrupt a drill. They are checked whenever the drill waits.
 final class DrillInterruption {
     private let signals: SignalDescriptor
 
@@ -20,19 +19,20 @@ final class DrillInterruption {
     }
 }
 
-/// Rounds of one kind on a running cluster: each hits the leader, sees another node take over, and mends what it broke.
+/// Runs failover tests on a live cluster. Each round injects a fault into the leader, observes the takeover, and
+/// reverts the fault.
 final class Drill {
-    /// For a cluster to be as it should before a round and after it.
+    /// The time to wait for the cluster to become healthy before and after each round.
     private static let healthLimit = Nanoseconds.seconds(60)
     private static let takeoverLimit = Nanoseconds.seconds(20)
     private static let answerLimit = Nanoseconds.seconds(10)
 
     private let client: ClusterClient
     private let kind: DrillKind
-    /// Where the leader holds no address, clients ask there.
+    /// The address for test traffic. Its IP address is used only if the leader holds no virtual address.
     private let service: SocketAddress
     private let interruption: DrillInterruption
-    /// Nodes that were started again, until they end.
+    /// The node processes that the drill has restarted. They are retained so that they can be reaped.
     private var started: [ChildProcess] = []
 
     init(_ client: ClusterClient, _ kind: DrillKind, service: SocketAddress, _ interruption: DrillInterruption) {
@@ -42,13 +42,13 @@ final class Drill {
         self.interruption = interruption
     }
 
-    /// What a round is about to do to whom.
+    /// The fault that a round will inject, its target, and the cluster status before the fault.
     private struct Plan {
         var status: StatusDocument
         var leader: StatusDocument.Node
         var fault: Fault
 
-        /// An address that the leader holds; nil where it holds none, as others have them all.
+        /// A virtual address that the leader holds, or nil if all are held by other nodes.
         var address: IPAddress? {
             status.virtualAddresses.first { $0.holder == leader.id }.flatMap { IPAddress($0.address) }
         }
@@ -61,7 +61,7 @@ final class Drill {
         case transfer
     }
 
-    /// The round's figures, and who led before and after it.
+    /// Runs one round. Returns its measurements, and the names of the leaders before and after it.
     func round() throws(DrillEnd) -> (DrillRound, leaders: String) {
         let plan = try prepare()
         let nodes = plan.status.nodes.filter { !kind.isFault || $0.id != plan.leader.id }
@@ -88,7 +88,7 @@ final class Drill {
         mend(plan.fault)
         let after = try waitUntilHealthy { [kind] status in
             let leader = status.nodes.first { $0.id == plan.leader.id }
-            // Of a killed node the others may still have the last report.
+            // The other nodes may still show the killed process's last report, so wait for a new pid.
             return status.term > plan.status.term && (kind != .kill || leader?.pid != plan.leader.pid)
         }
         let next = after.nodes.first { $0.id == after.leader }
@@ -101,7 +101,7 @@ final class Drill {
         let began = try cause(plan)
         var timeline = DrillTimeline(began: began, leader: plan.leader.id, term: plan.status.term)
         while true {
-            // Asked first: whatever is older has ended by then, and is among those taken.
+            // Read the oldest pending request first. Every older request has then completed and is collected below.
             let oldestOpen = probe.oldestOpen
             for request in probe.takeEnded() { timeline.note(request) }
             for sighting in watch.take() { timeline.note(sighting) }
@@ -114,7 +114,7 @@ final class Drill {
         }
     }
 
-    /// The moment from which times are counted.
+    /// Injects the planned fault and returns the instant from which the round's times are measured.
     private func cause(_ plan: Plan) throws(DrillEnd) -> Instant {
         let began = Instant.now()
         switch plan.fault {
@@ -145,7 +145,8 @@ final class Drill {
 
     // MARK: Before the fault
 
-    /// Waits until all is well, and has a node of this machine lead where that is needed.
+    /// Waits until the cluster is healthy. If the fault needs a local process, first transfers leadership to a node on
+    /// this machine.
     private func prepare() throws(DrillEnd) -> Plan {
         let status = try waitUntilHealthy { _ in true }
         guard let leader = status.nodes.first(where: { $0.id == status.leader }) else {
@@ -175,7 +176,7 @@ final class Drill {
         }
     }
 
-    /// The leader if it runs on this machine, else a voter that does.
+    /// Returns the process to inject the fault into: the leader if it runs on this machine, or else a local voter.
     static func victim(_ status: StatusDocument, _ kind: DrillKind) throws(CommandFailure) -> LocalNode {
         let voters = status.nodes.filter { node in
             node.member == .voter && node.alive
@@ -227,7 +228,8 @@ final class Drill {
         }
     }
 
-    /// Backends do not matter here.
+    /// Returns whether there is a leader with a quorum, all nodes are up, and all virtual addresses are held. Backend
+    /// health is ignored.
     private static func isHealthy(_ status: StatusDocument) -> Bool {
         status.quorum && status.leader != nil && status.nodes.allSatisfy(\.alive)
             && status.virtualAddresses.allSatisfy { $0.holder != nil }

@@ -4,11 +4,12 @@ import Glibc
 import Posix
 import Synchronization
 
-/// A client that opens a connection every few milliseconds and asks for `/`, without waiting for one answer before the
-/// next question.
+/// Generates a drill's test traffic. Every few milliseconds it opens a connection and requests `/`, without waiting for
+/// earlier responses.
 final class DrillClient: Sendable {
     private static let interval = Nanoseconds.milliseconds(5)
-    /// After which a request is lost. A lost SYN is sent again a second later, which no client should have to wait for.
+    /// The time after which a request counts as lost. TCP retransmits a lost SYN after one second, and no client should
+    /// have to wait for that.
     private static let limit = Nanoseconds.seconds(1)
 
     private struct Pending {
@@ -36,7 +37,7 @@ final class DrillClient: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    /// The requests that ended since this was last called.
+    /// Returns the requests that have succeeded or failed since the last call.
     func takeEnded() -> [DrillTimeline.Request] {
         findings.withLock { findings in
             defer { findings.ended = [] }
@@ -44,7 +45,6 @@ final class DrillClient: Sendable {
         }
     }
 
-    /// When the oldest request began that has not ended.
     var oldestOpen: Instant? { findings.withLock { $0.oldestOpen } }
 
     private func ask(_ address: SocketAddress) {
@@ -89,7 +89,7 @@ final class DrillClient: Sendable {
         findings.withLock { $0.oldestOpen = kept.first?.opened }
     }
 
-    /// Whether it was answered; nil when that is not decided yet.
+    /// Advances one request without blocking. Returns whether it succeeded, or nil if it is still in flight.
     private static func advance(_ one: inout Pending, _ request: [UInt8]) -> Bool? {
         var awaited = one.socket.awaited
         guard poll(&awaited, 1, 0) > 0 else { return nil }
@@ -103,7 +103,7 @@ final class DrillClient: Sendable {
         switch StatusLine.final(in: &one.socket.input) {
         case .incomplete: return one.socket.hasEnded ? false : nil
         case .invalid: return false
-        // Whatever a gateway says to it but that it can not serve.
+        // Any status below 500 shows that the gateway is serving.
         case .status(let code): return code < 500
         }
     }

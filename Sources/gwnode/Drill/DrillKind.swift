@@ -1,17 +1,17 @@
-/// What `gwnode drill` does to the leader in each round.
+/// The fault that `gwnode drill` injects into the leader in each round.
 package enum DrillKind: String, CaseIterable, Hashable, Sendable {
-    /// SIGKILL of its process.
+    /// Sends SIGKILL to the leader's process.
     case kill
-    /// SIGSTOP of its process, until another node has taken over. Without a guard it keeps taking its part of new
-    /// connections until then.
+    /// Suspends the leader's process with SIGSTOP until another node has taken over. Without a guard, the stopped
+    /// process keeps receiving its share of new connections until then.
     case stop
-    /// What the leader and the other nodes say to each other is dropped on the leader's machine, until another node
-    /// has taken over.
+    /// Drops the traffic between the leader and the other nodes, on the leader's machine, until another node has taken
+    /// over.
     case cut
-    /// Leadership is handed over, as `gwnode leader transfer` does.
+    /// Transfers leadership gracefully, as `gwnode leader transfer` does.
     case transfer
 
-    /// Whether clients may notice it, so that it is asked for twice.
+    /// Whether this kind of drill can disrupt clients, and therefore needs confirmation.
     var isFault: Bool {
         switch self {
         case .kill, .stop, .cut: true
@@ -19,7 +19,7 @@ package enum DrillKind: String, CaseIterable, Hashable, Sendable {
         }
     }
 
-    /// What an operator is asked to agree to.
+    /// The description of the fault for the confirmation prompt.
     var deed: String {
         switch self {
         case .kill: "kill the leader's process"

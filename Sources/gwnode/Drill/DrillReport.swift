@@ -1,17 +1,17 @@
 import Posix
 
-/// What all rounds of a drill came to, as text for people.
+/// Formats the results of a drill's rounds for the terminal.
 package struct DrillReport: Sendable {
     package private(set) var rounds: [DrillRound] = []
 
     package init() {}
 
-    /// Only rounds that ended well.
+    /// Adds the result of a round. Only successful rounds are recorded.
     package mutating func add(_ round: DrillRound) { rounds.append(round) }
 
     private static let headings = ["DETECTION", "ELECTION", "ADDRESS", "FIRST ANSWER", "LOST"]
 
-    /// Above the rounds, each of which is a line of its own, as it ends.
+    /// The table header. Each round prints its own row below it when the round ends.
     package static let heading =
         (["ROUND".padded(to: 6)] + headings.map { $0.leftPadded(to: columnWidth) } + ["  LEADER"]).joined()
     private static let columnWidth = 14
@@ -20,7 +20,8 @@ package struct DrillReport: Sendable {
         (["\(number)".padded(to: 6)] + cells(round).map { $0.leftPadded(to: columnWidth) } + ["  \(leaders)"]).joined()
     }
 
-    /// The distribution of each figure, and of the first answers a histogram.
+    /// The closing summary: minimum, median and maximum of each measurement, and a histogram of the times to the first
+    /// response.
     package var summary: [String] {
         let count = counted(rounds.count, "round")
         let lost = rounds.reduce(0) { $0 + $1.lost }
@@ -53,14 +54,13 @@ package struct DrillReport: Sendable {
     }
 }
 
-/// The least, the middle and the most of some times.
 package struct DrillDistribution: Sendable {
     package var minimum: Nanoseconds
-    /// The lower one of the two in the middle.
+    /// The median. For an even number of values, this is the lower of the two middle values.
     package var median: Nanoseconds
     package var maximum: Nanoseconds
 
-    /// Nil of none.
+    /// Returns nil if `times` is empty.
     package init?(_ times: [Nanoseconds]) {
         let sorted = times.sorted()
         guard let first = sorted.first, let last = sorted.last else { return nil }
@@ -70,13 +70,13 @@ package struct DrillDistribution: Sendable {
     }
 }
 
-/// How many times were how long, in steps of 1, 2 and 5.
+/// A histogram of durations, with bucket bounds in a 1-2-5 series.
 package struct DrillHistogram: Sendable {
-    /// Beyond the last one everything is counted together.
+    /// The exclusive upper bounds of the buckets, in milliseconds. Longer durations go into one overflow bucket.
     private static let bounds: [UInt64] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000]
     private static let barWidth = 40
 
-    /// Of less than each bound, in milliseconds, and not less than the one before; with those beyond the last.
+    /// The number of durations in each bucket. The last element is the overflow bucket.
     package let counts: [Int]
 
     package init(_ times: [Nanoseconds]) {
@@ -88,7 +88,7 @@ package struct DrillHistogram: Sendable {
         self.counts = counts
     }
 
-    /// From the first step that counted something to the last.
+    /// The histogram as a text bar chart, from the first non-empty bucket to the last.
     package var lines: [String] {
         guard let first = counts.firstIndex(where: { $0 > 0 }), let last = counts.lastIndex(where: { $0 > 0 }),
             let most = counts.max()

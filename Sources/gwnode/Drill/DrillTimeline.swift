@@ -1,11 +1,12 @@
 import Posix
 
-/// One round of a drill, put together from what clients and the other nodes saw: without a clock of its own.
+/// Reconstructs one round of a drill from the test requests and the nodes' status samples. It never reads the clock
+/// itself.
 package struct DrillTimeline: Sendable {
-    /// What a client got.
+    /// The outcome of one test request.
     package struct Request: Sendable {
         package var opened: Instant
-        /// When the answer came, or it was certain that none would.
+        /// The time at which the response arrived or the request failed.
         package var ended: Instant
         package var isAnswered: Bool
 
@@ -16,12 +17,12 @@ package struct DrillTimeline: Sendable {
         }
     }
 
-    /// What a node knew at a moment.
+    /// One node's view of the cluster at one instant.
     package struct Sighting: Sendable {
         package var at: Instant
         package var term: UInt64
         package var leader: UInt64?
-        /// Of each virtual address.
+        /// The holder of each virtual address, or nil for an address without a holder.
         package var holders: [UInt64?]
 
         package init(at: Instant, term: UInt64, leader: UInt64?, holders: [UInt64?]) {
@@ -32,9 +33,10 @@ package struct DrillTimeline: Sendable {
         }
     }
 
-    /// For so long no client may have lost anything before a round is over.
+    /// A round is over only after this much time has passed without a lost request.
     private static let calm = Nanoseconds.milliseconds(300)
-    /// When no node but the leader can be asked, clients alone tell, and the first of them may be lost late.
+    /// How long to wait for the first lost request if no surviving node can be polled. Test requests are then the only
+    /// evidence of the fault, and the first loss may come late.
     private static let longestDelay = Nanoseconds.seconds(3)
 
     private let began: Instant
@@ -49,8 +51,8 @@ package struct DrillTimeline: Sendable {
     private var answered: [Request] = []
 
     /// - Parameters:
-    ///   - began: The moment of the fault.
-    ///   - leader: The node that it hit, which led `term`.
+    ///   - faultTime: The instant at which the fault was injected.
+    ///   - leader: The node that the fault targets, which was the leader in `term`.
     package init(began: Instant, leader: UInt64, term: UInt64) {
         self.began = began
         self.leader = leader
@@ -68,7 +70,7 @@ package struct DrillTimeline: Sendable {
         moved = min(moved ?? .distantFuture, sighting.at)
     }
 
-    /// Those that ended before the fault do not count.
+    /// Records a completed test request. Requests that ended before the fault are ignored.
     package mutating func note(_ request: Request) {
         guard request.ended >= began else { return }
         if request.isAnswered {
@@ -79,24 +81,24 @@ package struct DrillTimeline: Sendable {
         }
     }
 
-    /// Whether another node is known to hold the addresses.
+    /// Whether another node has been observed holding the virtual addresses.
     package var isTakenOver: Bool { moved != nil }
 
-    /// Whether another node has taken over and clients are served as before. `oldestOpen` is when the oldest request
-    /// began that has not ended yet.
+    /// Returns whether another node has taken over and clients are being served normally again. `oldestPendingStart` is
+    /// the start time of the oldest request still in flight.
     package func isOver(at now: Instant, oldestOpen: Instant?) -> Bool {
         let disturbed = max(began, max(moved ?? began, lastLost ?? began))
         guard now > disturbed + Self.calm, firstAnswer != nil, oldestOpen ?? now > disturbed else { return false }
         return isWatched ? moved != nil : lost > 0 || now > began + Self.longestDelay
     }
 
-    /// The end of the first request that was answered of those begun after the last one that was lost.
+    /// The earliest completion time among the successful requests that started after the last lost request.
     private var firstAnswer: Instant? {
         let bound = lastLost.map { $0 + Nanoseconds(1) } ?? .zero
         return answered.filter { $0.opened >= bound }.map(\.ended).min()
     }
 
-    /// The figures so far.
+    /// The round's measurements so far.
     package var round: DrillRound {
         DrillRound(
             detection: detected.map { $0 - began }, election: elected.map { $0 - began },
@@ -104,17 +106,17 @@ package struct DrillTimeline: Sendable {
     }
 }
 
-/// What one round came to, counted from the fault. What nobody could see is nil.
+/// The measurements of one drill round, as durations since the fault. A value is nil if the event was not observed.
 package struct DrillRound: Equatable, Sendable {
-    /// Another node knew that the leader was gone.
+    /// The time until another node noticed that the leader was gone.
     package var detection: Nanoseconds?
-    /// Another node led.
+    /// The time until another node became the leader.
     package var election: Nanoseconds?
-    /// It held the virtual addresses.
+    /// The time until other nodes held all virtual addresses.
     package var address: Nanoseconds?
-    /// Clients were answered, and lost no request from then on.
+    /// The time until the first response after which no more requests were lost.
     package var firstAnswer: Nanoseconds?
-    /// Requests without an answer.
+    /// The number of test requests that failed or timed out.
     package var lost: Int
 
     package init(

@@ -3,7 +3,8 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Asks nodes again and again what each of them knows, one thread a node, so that none waits for a dead one.
+/// Polls each node's local view of the cluster during a drill. There is one thread per node, so that a dead node does
+/// not delay the others.
 final class DrillWatch: Sendable {
     private static let pauseMilliseconds: Int32 = 2
 
@@ -11,7 +12,7 @@ final class DrillWatch: Sendable {
     private let isStopping = Atomic(false)
     private let threads = Mutex<[Thread]>([])
 
-    /// Each of `nodes` answers for itself.
+    /// Starts polling. Each client in `nodes` must contact exactly one node.
     init(_ nodes: [ClusterClient]) throws(SystemError) {
         for node in nodes {
             let thread = try Thread(name: "drill-watch") { [self] in
@@ -29,7 +30,7 @@ final class DrillWatch: Sendable {
         for thread in threads.withLock({ $0 }) { thread.join() }
     }
 
-    /// Those since this was last called.
+    /// Returns the status samples collected since the last call.
     func take() -> [DrillTimeline.Sighting] {
         sightings.withLock { sightings in
             defer { sightings = [] }

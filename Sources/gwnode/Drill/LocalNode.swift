@@ -4,7 +4,8 @@ import Glibc
 import Posix
 import Raft
 
-/// A node's process on this machine: found by what the cluster says of it, checked by the node file that it runs with.
+/// A node's process on this machine. It is found by the pid in the cluster status, and verified against the node file
+/// that it was started with.
 final class LocalNode {
     let id: UInt64
     private let pid: pid_t
@@ -13,14 +14,14 @@ final class LocalNode {
     private let arguments: [String]
     private let directory: String
     private let environment: [String]
-    /// systemd starts it again when it ends, and nobody else may.
+    /// Whether systemd restarts the process when it exits. The drill must not restart it in that case.
     private let isManaged: Bool
-    /// Where it wrote its log.
+    /// The killed process's standard output, which the restarted process inherits.
     private var output: FileDescriptor?
 
     private static let endMilliseconds: Int32 = 30_000
 
-    /// Why a process can not be used.
+    /// The reason why a drill cannot use a node's process.
     struct Obstacle: Error {
         let reason: String
     }
@@ -31,7 +32,8 @@ final class LocalNode {
         guard raw >= 0 else { throw Obstacle(reason: "does not run on this machine") }
         handle = FileDescriptor(owning: raw)
         var words = Self.strings("/proc/\(pid)/cmdline")
-        // A process that took another's place would not find that again.
+        // A process started by an upgrade cannot be restarted with the same arguments, because the old process is gone.
+        // Restart it with `run` instead.
         let hasTakenOver = words.count == 3 && words[1] == NewProcess.command
         if hasTakenOver { words[1...] = ["run", "--config", words[2]] }
         guard let program = Self.link("/proc/\(pid)/exe"), let directory = Self.link("/proc/\(pid)/cwd") else {
@@ -53,7 +55,8 @@ final class LocalNode {
         self.directory = directory
         arguments = Array(words.dropFirst())
         self.environment = environment
-        // systemd.exec(5): set to the main process's own id, so it is no other's that was inherited.
+        // systemd sets SYSTEMD_EXEC_PID to the main process's pid (systemd.exec(5)). Comparing the pid rules out a
+        // value inherited from another service.
         isManaged = environment.contains {
             $0 == "SYSTEMD_EXEC_PID=\(pid)" || (hasTakenOver && $0.hasPrefix("SYSTEMD_EXEC_PID="))
         }
@@ -63,19 +66,21 @@ final class LocalNode {
         }
     }
 
-    /// Does nothing once it has ended, so that a process which got the same pid later is never hit.
+    /// Sends a signal unless the process has exited, so that a process that reuses the pid is never hit.
     func signal(_ number: Int32) {
         if !hasEnded(withinMilliseconds: 0) { _ = Glibc.kill(pid, number) }
     }
 
     func kill() {
-        // A descriptor, for its name may lead to a pipe or a terminal.
+        // Open the process's standard output before killing it. It may be a pipe or a terminal, which cannot be
+        // reopened by name later.
         let raw = open("/proc/\(pid)/fd/1", O_WRONLY | O_APPEND | O_CLOEXEC)
         if raw >= 0 { output = FileDescriptor(owning: raw) }
         signal(SIGKILL)
     }
 
-    /// Starts a killed one as it was, once its end is complete; nil when systemd does that.
+    /// Waits for the killed process to exit, then restarts it with the same arguments, environment and directory.
+    /// Returns nil if systemd restarts it.
     func startAgain() throws(SystemError) -> ChildProcess? {
         if isManaged { return nil }
         _ = hasEnded(withinMilliseconds: Self.endMilliseconds)
@@ -97,7 +102,7 @@ final class LocalNode {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
         guard readlink(path, &buffer, Int(PATH_MAX)) > 0 else { return nil }
         let target = buffer.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
-        // A binary that was replaced since is started in its new version, as by systemd.
+        // If the binary has been replaced on disk, restart the new version, as systemd would.
         return target.hasSuffix(" (deleted)") ? String(target.dropLast(" (deleted)".count)) : target
     }
 

@@ -1,15 +1,14 @@
 import Glibc
 import Posix
 
-/// Drops what the nodes say to each other at this machine, by nftables. The kernel ends that by itself, should nobody be
-/// left to do it.
+/// Uses nftables to drop the traffic between this machine and the other nodes. The rules time out in the kernel, so the
+/// partition heals even if the drill is killed.
 struct NetworkCut {
     private static let table = "gwnode-drill"
     private static let limitSeconds = 30
 
     private let program: String
 
-    /// Why nothing was cut.
     struct Failure: Error {
         let reason: String
     }
@@ -20,11 +19,14 @@ struct NetworkCut {
             throw Failure(reason: "cut needs the program nft (package nftables)")
         }
         self.program = program
-        // Only who may change rules may list them.
+        // Listing tables needs the same privileges as changing them, so this checks the privileges without side
+        // effects.
         try run("list tables")
     }
 
-    /// - Parameter ports: Those on which nodes hear each other, by TCP and UDP.
+    /// Starts dropping traffic.
+    ///
+    /// - Parameter ports: The TCP and UDP ports on which the nodes communicate.
     func begin(_ ports: Set<UInt16>) throws(Failure) {
         mend()
         let elements = ports.sorted().map { "\($0) timeout \(Self.limitSeconds)s" }.joined(separator: ", ")
@@ -34,7 +36,7 @@ struct NetworkCut {
         try run("table inet \(Self.table) { \(set) \(chains.joined(separator: " ")) }")
     }
 
-    /// Nothing where nothing is cut.
+    /// Removes the nftables rules. Does nothing if there are none.
     func mend() { try? run("delete table inet \(Self.table)") }
 
     private func run(_ command: String) throws(Failure) {

@@ -1,15 +1,15 @@
-/// What the process tells its caller; the meanings are the same for every command.
+/// The exit codes of gwnode. They have the same meaning for every command.
 package enum ExitCode: Int32, Sendable {
-    /// Done; for `status`: the cluster is healthy.
+    /// The command succeeded. For `status`, the cluster is healthy.
     case success = 0
-    /// Not done; for `status`: the cluster works, but something is down.
+    /// The command failed. For `status`, the cluster is working but degraded.
     case failure = 1
-    /// The cluster has no quorum.
     case noQuorum = 2
-    /// No node answered.
+    /// No node responded.
     case unreachable = 3
-    /// `run`: the node was removed from its cluster; starting it again changes nothing.
+    /// `gwnode run` exited because the node was removed from its cluster. Restarting the node does not help.
     case removed = 4
-    /// The command line is wrong (EX_USAGE of sysexits.h, so that it is not taken for a state of the cluster).
+    /// The command line is invalid. This is EX_USAGE from sysexits.h, so that it cannot be mistaken for a cluster
+    /// state.
     case usage = 64
 }

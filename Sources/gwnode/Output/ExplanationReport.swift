@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// An explanation for people.
+/// Formats the output of `gwnode explain` for the terminal.
 package enum ExplanationReport {
     package static func text(_ document: ExplanationDocument) -> String {
         var table = TextTable(columns: [.left, .left])

@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// The kept revisions as text for people.
 package enum HistoryReport {
     package static func table(_ history: HistoryDocument) -> TextTable {
         var table = TextTable(columns: [.right, .left, .right, .left])
@@ -15,9 +14,9 @@ package enum HistoryReport {
     }
 }
 
-/// A unified difference for a terminal.
 package enum DifferenceReport {
-    /// As it is for `patch` and the like; for a terminal, characters that could drive it are made visible.
+    /// Returns the diff unchanged if standard output is not a terminal, so that `patch` can read it. For a terminal,
+    /// escapes control characters and adds colors.
     package static func text(_ difference: String) -> String {
         guard Terminal.isPerson else { return difference }
         return difference.split(separator: "\n", omittingEmptySubsequences: false).map { line in

@@ -1,7 +1,6 @@
 import Gateway
 import Posix
 
-/// The members as text for people.
 package enum MemberReport {
     package static func table(_ members: [StatusDocument.Node]) -> TextTable {
         var table = TextTable(columns: [.left, .right, .left, .left, .left, .right, .left, .left])
@@ -18,7 +17,7 @@ package enum MemberReport {
         return table
     }
 
-    /// As they are to be written in a node file.
+    /// Formats the members as the `peers` list of a node file.
     package static func peers(_ members: [StatusDocument.Node]) -> String {
         let lines = members.filter { $0.transition != .leaving }.map { node in
             "{ id: \(node.id), name: \"\(node.name)\", raft: \"\(node.raft)\", admin: \"\(node.admin)\" },"

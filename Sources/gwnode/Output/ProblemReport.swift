@@ -1,11 +1,11 @@
 import Gateway
 import Posix
 
-/// Problems as text for people, each on lines of its own.
+/// Formats the cluster's problems for the output of `gwnode status`.
 package enum ProblemReport {
     private static let indent = "  "
 
-    /// What is wrong, then what it means, since when, and what to type.
+    /// Formats each problem as its description, its effect and start time, and a suggested command.
     static func lines(_ problems: [ProblemDocument], coloured: Bool, limit: Int) -> [String] {
         problems.flatMap { problem -> [String] in
             let isSevere = problem.severity != Problem.Severity.warning.word
@@ -17,13 +17,13 @@ package enum ProblemReport {
             }
             let rest = HelpText.lines(
                 of: printable("\(problem.effect); since \(time(problem.since))"), width: limit - indent.count)
-            // Never broken, so that it can be copied.
+            // The command is never wrapped, so that it can be copied and pasted.
             let command = problem.command.map { ["$ \(printable($0))"] } ?? []
             return first + (rest + command).map { indent + $0 }
         }
     }
 
-    /// `2026-12-20 10:03:11 UTC` for an RFC 3339 time.
+    /// Reformats an RFC 3339 timestamp as `2026-12-20 10:03:11 UTC`.
     private static func time(_ text: String) -> String {
         let parts = text.split(separator: "T")
         guard parts.count == 2, text.hasSuffix("Z") else { return text }

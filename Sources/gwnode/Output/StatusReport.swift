@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import VirtualIP
 
-/// A status as text for people: what is wrong first, then the cluster in 80 columns, or all of it.
+/// Formats the output of `gwnode status`: problems first, then the cluster's state, in 80 columns unless `wide` is set.
 package enum StatusReport {
     private static let width = 80
 
@@ -60,7 +60,8 @@ package enum StatusReport {
         return table
     }
 
-    /// In as many columns as fit; a reason that is too long for its own stands below, whole.
+    /// Formats the backend table for 80 columns. A reason that does not fit into its row is printed in full below the
+    /// row.
     private static func briefBackends(_ upstreams: [StatusDocument.Upstream], coloured: Bool) -> [String] {
         let backends = upstreams.flatMap { upstream in
             upstream.backends.enumerated().map { (name: $0 == 0 ? upstream.name : "", backend: $1) }
@@ -79,7 +80,7 @@ package enum StatusReport {
         var lines = [rows[0] + "  " + styled("REASON", .heading)]
         for (row, (_, backend)) in zip(rows.dropFirst(), backends) {
             let reason = printable(reason(of: backend))
-            // The last column is as wide as its title.
+            // The HEALTH column is as wide as its heading, but the table does not pad its last column.
             let gap = String(repeating: " ", count: "HEALTH".count - health(of: backend).text.count + 2)
             if widest + 2 + reason.count <= width {
                 lines.append(row + gap + styled(reason, .faint))
@@ -103,7 +104,7 @@ package enum StatusReport {
         backend.registration.map { "registered as \($0); \(backend.reason)" } ?? backend.reason
     }
 
-    /// What the DNS names of backends stand for.
+    /// Returns a line for each DNS name of a backend, with the number of addresses and the age of the DNS answer.
     private static func names(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {
         let lines = upstreams.flatMap { upstream in
             (upstream.names ?? []).flatMap { name -> [String] in
@@ -119,7 +120,7 @@ package enum StatusReport {
         return lines.isEmpty ? [] : lines + [""]
     }
 
-    /// Those that the cluster gets by itself.
+    /// Returns a line for each ACME-managed certificate, with its expiry and renewal dates.
     private static func certificates(
         _ certificates: [StatusDocument.Certificate], coloured: Bool, limit: Int
     ) -> [String] {
@@ -138,7 +139,7 @@ package enum StatusReport {
         return lines.isEmpty ? [] : lines + [""]
     }
 
-    /// Where requests wait, and for what.
+    /// Returns a line for each upstream that has queued requests, with the reason why they are waiting.
     private static func queues(_ upstreams: [StatusDocument.Upstream], coloured: Bool, limit: Int) -> [String] {
         let lines = upstreams.flatMap { upstream -> [String] in
             guard let queue = upstream.queue else { return [] }
@@ -149,7 +150,8 @@ package enum StatusReport {
         return lines.map { coloured ? Terminal.Style.bad.applied(to: $0) : $0 } + [""]
     }
 
-    /// With the number of backends that its load asks for.
+    /// Returns the upstream's load-balancing algorithm, followed by the desired number of backends if scaling is
+    /// configured.
     private static func algorithm(of upstream: StatusDocument.Upstream) -> String {
         guard let desired = upstream.scaling?.desired else { return upstream.algorithm }
         return "\(upstream.algorithm), needs \(desired)"
@@ -213,7 +215,8 @@ package enum StatusReport {
         .init(node.role.rawValue, !node.alive ? .bad : node.role == .leader ? .good : .plain)
     }
 
-    /// A line for each node whose guard is of another version than itself, because that was upgraded.
+    /// Returns a line for each node whose guard process runs a different version, which happens because an upgrade
+    /// keeps the guard.
     private static func olderGuards(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let keeper = node.guard, let version = node.version, keeper.version != version else { return nil }
@@ -222,7 +225,7 @@ package enum StatusReport {
         }
     }
 
-    /// A line for each node that took part in a move of open connections.
+    /// Returns a line for each node that has handed over or taken over open connections.
     private static func movedConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let moved = node.movedConnections, moved.hasMoved else { return nil }
@@ -231,7 +234,7 @@ package enum StatusReport {
         }
     }
 
-    /// A line for each node that took the addresses of one that died.
+    /// Returns a line for each node that has rebuilt the connections of a dead node.
     private static func rebuiltConnections(_ status: StatusDocument) -> [String] {
         status.nodes.compactMap { node in
             guard let rebuilt = node.rebuiltConnections, rebuilt.hasRebuilt else { return nil }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What the process writes to people.
+/// Writes the output of commands to standard output and standard error.
 package enum Terminal {
     package enum Style: Sendable {
         case plain
@@ -23,20 +23,21 @@ package enum Terminal {
     /// Whether standard output is a terminal.
     package static var isPerson: Bool { isatty(STDOUT_FILENO) == 1 }
 
-    /// Colours only where a person looks, and not against their wish (no-color.org).
+    /// Whether to use colors: only on a terminal, and only if NO_COLOR is unset or empty (no-color.org).
     package static var isColoured: Bool {
         let refusal = getenv("NO_COLOR").map { String(cString: $0) } ?? ""
         return isPerson && refusal.isEmpty
     }
 
-    /// Moves to the top left and clears what is below, so that a watched table does not flicker.
+    /// The escape sequence that moves the cursor to the top left and erases everything below it, so that a refreshed
+    /// table does not flicker.
     package static let startOver = "\u{1b}[H\u{1b}[J"
 
-    /// Another screen without a cursor, and back to what was there before.
+    /// The escape sequence that switches to the alternate screen and hides the cursor.
     package static let enterScreen = "\u{1b}[?1049h\u{1b}[?25l"
     package static let leaveScreen = "\u{1b}[?25h\u{1b}[?1049l"
 
-    /// Of the terminal at standard output; nil when there is none, or it does not know.
+    /// The size of the terminal on standard output, or nil if there is no terminal or its size is unknown.
     package static var size: (rows: Int, columns: Int)? {
         var size = winsize()
         guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_row > 0, size.ws_col > 0 else { return nil }
@@ -45,15 +46,15 @@ package enum Terminal {
 
     package static func write(_ text: String) { put(Array(text.utf8), STDOUT_FILENO) }
 
-    /// What a program may read, as it is.
+    /// Writes raw bytes to standard output, for output that programs read.
     package static func write(bytes: [UInt8]) { put(bytes, STDOUT_FILENO) }
 
-    /// One line that says what went wrong.
+    /// Writes a one-line error message to standard error, prefixed with the program name.
     package static func complain(_ message: String) { put(Array("gwnode: \(message)\n".utf8), STDERR_FILENO) }
 
     package static func note(_ line: String) { put(Array("\(line)\n".utf8), STDERR_FILENO) }
 
-    /// A question, without the end of a line.
+    /// Writes a prompt to standard error, without a trailing newline.
     package static func ask(_ question: String) { put(Array(question.utf8), STDERR_FILENO) }
 
     private static func put(_ bytes: [UInt8], _ descriptor: Int32) {

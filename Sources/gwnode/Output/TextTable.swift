@@ -11,7 +11,7 @@ package struct TextTable: Sendable {
         package var text: String
         package var style: Terminal.Style
 
-        /// Characters that could drive a terminal are made visible.
+        /// Creates a cell. Control characters are escaped, so that the text cannot inject terminal escape sequences.
         package init(_ text: String, _ style: Terminal.Style = .plain) {
             self.text = printable(text)
             self.style = style
@@ -25,13 +25,13 @@ package struct TextTable: Sendable {
 
     package init(columns: [Alignment]) { self.columns = columns }
 
-    /// `row` has a cell for each column.
+    /// Appends a row, which must have one cell for each column.
     package mutating func add(_ row: [Cell]) {
         precondition(row.count == columns.count, "a row of \(row.count) cells in a table of \(columns.count) columns")
         rows.append(row)
     }
 
-    /// No wider than `limit`: the widest columns are cut off.
+    /// Renders the table. The widest columns are truncated until each line fits into `limit` characters.
     package func lines(coloured: Bool, limit: Int = .max) -> [String] {
         let widths = widths(within: limit)
         return rows.map { row in

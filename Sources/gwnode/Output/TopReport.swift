@@ -1,9 +1,9 @@
 import Gateway
 import Posix
 
-/// What `gwnode top` shows of one moment.
+/// Formats one sample of live statistics for `gwnode top`.
 package enum TopReport {
-    /// No longer and no wider than a screen of `rows` by `columns`; nil for no such bound.
+    /// Renders the sample, clipped to a screen of `rows` by `columns`. Nil means no limit.
     package static func lines(
         _ live: LiveDocument, coloured: Bool, rows: Int? = nil, columns: Int? = nil
     ) -> [String] {
@@ -71,7 +71,7 @@ package enum TopReport {
         ]
     }
 
-    /// With three digits that count at least.
+    /// Formats a number with two decimals below 10, one decimal below 100, and none from 100 on.
     private static func figure(_ value: Double) -> String {
         if value >= 100 || value == value.rounded() { return String(Int64(value.rounded())) }
         let scale: Double = value >= 10 ? 10 : 100
@@ -92,7 +92,7 @@ package enum TopReport {
         return figure(value) + ["B", "kB", "MB", "GB", "TB"][unit]
     }
 
-    /// Without its end beyond `columns` characters; what changes the colour takes no room and is kept.
+    /// Truncates a line to `columns` visible characters. Color escape sequences take no space and are always kept.
     private static func clipped(_ line: String, to columns: Int) -> String {
         var (result, room, isEscape) = ("", columns, false)
         for character in line {

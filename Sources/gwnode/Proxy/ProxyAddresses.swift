@@ -2,11 +2,12 @@ import Gateway
 import Glibc
 import Posix
 
-/// Looks at what is on this machine before `gwnode proxy` starts.
+/// Checks local ports and the reachability of backends before `gwnode proxy` starts.
 enum ProxyAddresses {
     private static let answerLimit = Nanoseconds.milliseconds(300)
 
-    /// Each target once. Development servers listen on one of the addresses of `localhost`: those count that answer, if any does.
+    /// Returns the targets without duplicates. Development servers often listen on only one address of `localhost`, so
+    /// that name expands to the addresses that accept connections, or to all of them if none does.
     static func backends(_ targets: [HostPort]) -> [HostPort] {
         var backends: [HostPort] = []
         for target in targets {
@@ -18,7 +19,7 @@ enum ProxyAddresses {
         return backends
     }
 
-    /// Why a backend can not be reached now; nil when it can.
+    /// Returns the reason why a backend is unreachable, or nil if any of its addresses accepts a connection.
     static func obstacle(to backend: HostPort) -> String? {
         do throws(ResolutionFailure) {
             let obstacles: [SystemError?] = try backend.resolved().map { obstacle(to: $0) }
@@ -28,7 +29,7 @@ enum ProxyAddresses {
         }
     }
 
-    /// Why no connection to `address` comes about; nil when one does.
+    /// Tries to connect to `address`. Returns the error, or nil on success.
     static func obstacle(to address: SocketAddress) -> SystemError? {
         do throws(SystemError) {
             let socket = try Socket.startConnecting(to: address)
@@ -53,7 +54,7 @@ enum ProxyAddresses {
         }
     }
 
-    /// On loopback: this port if nobody has it, else any.
+    /// Returns a free loopback address, with `port` if that is available and an ephemeral port otherwise.
     static func freeLocal(preferring port: UInt16) throws(CommandFailure) -> SocketAddress {
         let local = IPAddress(v4: 0x7f00_0001)
         let preferred = SocketAddress(ip: local, port: port)

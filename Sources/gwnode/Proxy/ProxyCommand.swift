@@ -2,13 +2,17 @@ import Gateway
 import Glibc
 import Posix
 
-/// `gwnode proxy`: one node that needs no file, until ^C.
+/// Implements `gwnode proxy`, which runs a single node with a generated configuration until ^C.
 enum ProxyCommand {
-    /// Development servers keep connections open for ever, and who stops this does not want to wait for them.
+    /// The drain timeout at exit. It is short because development servers keep connections open indefinitely, and the
+    /// user expects ^C to act at once.
     private static let endLimit = Nanoseconds.milliseconds(300)
     private static let startLimit = Nanoseconds.seconds(10)
 
-    /// - Parameter directory: Where files and data stay; nil for a place that is removed at the end.
+    /// Runs the proxy until it is interrupted.
+    ///
+    /// - Parameter directory: The directory for configuration files and data. If nil, a temporary directory is used and
+    ///   removed at exit.
     static func run(
         listen: SocketAddress, to targets: [HostPort], directory: String?, prints: Bool
     ) throws(CommandFailure) -> ExitCode {
@@ -33,7 +37,8 @@ enum ProxyCommand {
         return .success
     }
 
-    /// Files that somebody may have edited are never replaced.
+    /// Creates the working directory. Throws if it already contains configuration files, because the user may have
+    /// edited them.
     private static func place(_ directory: String?) throws(CommandFailure) -> String {
         for name in [ProxyPlan.nodeName, ProxyPlan.gatewayName] {
             guard let directory, access("\(directory)/\(name)", F_OK) == 0 else { continue }
@@ -52,13 +57,14 @@ enum ProxyCommand {
     }
 
     private static func serve(_ plan: ProxyPlan, path: String, directory: String?) throws(StartFailure) {
-        // Before any other thread, so that all of them leave the signals to this one.
+        // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
+        // receives them.
         let signals = try StartFailure.wrap { () throws(SystemError) in
             try SignalDescriptor([SIGINT, SIGTERM, SIGHUP])
         }
         ignoreBrokenPipes()
         let (configuration, seed) = try Run.prepare(path)
-        // What a node says of its start and of its end is for those who operate one.
+        // A node's startup and shutdown messages are meant for operators and would only be noise here.
         Log.setLevel(.error)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: nil)
         defer {
@@ -78,7 +84,7 @@ enum ProxyCommand {
         }
         while !signals.arrives(withinMilliseconds: 1000) {
             if let reason = node.failureReason { throw StartFailure("\(reason)") }
-            // By now the first checks are done, and what is told is news.
+            // The initial health checks are over by now, so further log messages report real changes.
             Log.setLevel(configuration.logLevel)
         }
     }

@@ -1,9 +1,9 @@
 import Gateway
 import Posix
 
-/// What `gwnode proxy` serves, and the two files that say the same.
+/// The settings of `gwnode proxy`, and the equivalent node file and gateway file.
 package struct ProxyPlan: Sendable {
-    /// An unspecified address stands for all of this machine.
+    /// The address to listen on. An unspecified IP address means all addresses of this machine.
     package var listen: SocketAddress
     package var backends: [HostPort]
     package var admin: SocketAddress
@@ -16,12 +16,12 @@ package struct ProxyPlan: Sendable {
         self.raft = raft
     }
 
-    /// Where this machine reaches it.
+    /// The address at which a client on this machine reaches the proxy.
     package var client: SocketAddress {
         listen.ip.isUnspecified ? SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: listen.port) : listen
     }
 
-    /// The names of the files, beside each other.
+    /// The names of the two configuration files, which are written to the same directory.
     package static let (nodeName, gatewayName) = ("node.json5", "gateway.json5")
 
     package var nodeFile: String {

@@ -1,9 +1,8 @@
 import Gateway
 import Posix
 
-/// What `gwnode proxy` says to people.
 enum ProxyText {
-    /// When it serves.
+    /// Returns the text to print once the proxy accepts connections.
     static func introduction(_ plan: ProxyPlan, directory: String?) -> String {
         let backends = plan.backends.map(\.description).joined(separator: ", ")
         return """
@@ -29,7 +28,6 @@ enum ProxyText {
             """
     }
 
-    /// Of a backend that does not answer yet.
     static func absence(_ backend: HostPort, _ obstacle: String) -> String {
         "\(backend) is not reachable yet (\(obstacle)). It gets requests as soon as it is."
     }

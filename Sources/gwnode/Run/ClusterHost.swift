@@ -4,11 +4,12 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// What runs on Raft in this process: the replicated state and the virtual addresses. Confined to the consensus
-/// thread; the others see it through the `ClusterView` that each turn publishes.
+/// The application that runs on Raft in this process: the replicated state machine and the virtual addresses. Confined
+/// to the consensus thread; other threads read the `ClusterView` that each turn publishes.
 final class ClusterHost: ConsensusHost {
     private(set) var log = AppliedLog()
-    /// The result of the whole log, for as long as the commit index is unknown.
+    /// The state after applying the entire log, including entries that may be uncommitted. Set only while the commit
+    /// index is unknown after a restart.
     private(set) var presumed: AppliedLog?
     private var served = ServedState<ClusterState>()
     private var staleness: StalenessWatch
@@ -16,36 +17,36 @@ final class ClusterHost: ConsensusHost {
     private let noticeKey: NoticeKey
     private let view: SharedClusterView
     private var sightings: [NodeID: StatusSources.Sighting] = [:]
-    /// What other nodes said last beside their reports.
+    /// The latest report extension received from each other node.
     private var supplements: [NodeID: NodeSupplement] = [:]
     private var clusterHasChanged = true
     private var isShuttingDown = false
-    /// A lease that is given up, while addresses are not known to be off the machine.
+    /// The term of a surrendered lease whose addresses are not yet confirmed to be off this machine.
     private var surrendered: Term?
-    /// Applied in this turn, and the term in which it was appended.
+    /// A leadership transfer request that was applied in this turn, with the term of its log entry.
     private var wantedMove: (move: LeadershipMove, term: Term)?
     private var spreading = Spreading()
-    /// Which addresses are held by the lease, as of the last turn.
+    /// The share of the virtual addresses that the lease covers, as of the last turn.
     private var share = AddressShare.all
-    /// False once it is known that this node has no address to hold.
+    /// False once it is known that this node has no virtual address to hold.
     private var needsLease = true
-    /// Something kept this node from holding what it was lent.
+    /// After failing to hold an address, this node takes no loans until this time.
     private var ableAgain = Instant.zero
     private var isLeaving = false
-    /// Another process is about to take the place of this one.
+    /// Whether this process is about to pause for an upgrade.
     private var pauses = false
-    /// While others can, these neither lead nor hold what is lent: drained ones, and those that serve clients worse.
+    /// The drained and unfit nodes. They neither lead nor borrow addresses as long as another node can.
     private var avoided: Set<NodeID> { state.cluster.drained.union(unfit) }
     private var unfit: Set<NodeID> = []
     var eligibility = LeaderEligibility()
-    /// What Raft was last told of them.
+    /// The nodes that should lead only as a last resort, as last passed to Raft.
     private var spared: Set<NodeID> = []
     private let supplement: OwnSupplement
-    /// What consensus said last.
+    /// The problems that Raft reported in the last turn.
     private var complaints: [Complaint] = []
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
-    /// Nil where connections can not go along when addresses move.
+    /// The connection migration service. Nil if migration is disabled or unsupported.
     private let migration: ConnectionMigration?
     private let limits: LimitKeeper
     private let encryptionKeys: EncryptionKeyInbox
@@ -91,7 +92,8 @@ final class ClusterHost: ConsensusHost {
 
     func presumeCommitted(_ entries: [Entry]) {
         var whole = log
-        // An entry of a newer version stops the node as soon as it is known to be committed.
+        // The error can be ignored here: an entry from a newer version stops the node as soon as it is known to be
+        // committed.
         try? whole.apply(entries)
         presumed = whole
         served.presume(whole.state.cluster)
@@ -125,7 +127,7 @@ final class ClusterHost: ConsensusHost {
         confirmSurrender()
         moveLeadership(turn.raft)
         spareLastResorts(turn.raft)
-        // Before others see what is held, who may act on it.
+        // Update the migration before publishing the held addresses, because other threads may act on them.
         migration?.turn(turn, held: virtualIP.held)
         view.publish(
             ClusterView(
@@ -140,7 +142,7 @@ final class ClusterHost: ConsensusHost {
         clusterHasChanged = false
         return HostTurn(
             deadline: min(deadline, plan.deadline), lent: plan.lent, long: plan.long, wish: plan.wish,
-            // Where no address is lent, nor can be, only the lease of this node counts from turn to turn.
+            // If no address is or can be lent, only this node's own lease changes from turn to turn.
             isSettled: surrendered == nil && plan.wish == nil && plan.lease == turn.raft.lease,
             needsLease: needsLease)
     }
@@ -172,7 +174,7 @@ final class ClusterHost: ConsensusHost {
         return clusterHasChanged ? .zero : deadline
     }
 
-    /// Returns when that is due again.
+    /// Claims or releases virtual addresses according to `lease`. Returns the deadline for the next call.
     private func keepAddresses(by lease: Lease?, at now: Instant) -> Instant {
         let address = virtualIP.turn(now: now, lease: lease, share: share, isShuttingDown: isShuttingDown)
         if address.hasChanged { clusterHasChanged = true }
@@ -217,21 +219,22 @@ final class ClusterHost: ConsensusHost {
         node.spare(nodes)
     }
 
-    /// Others serve clients better than these.
+    /// Sets the nodes that serve clients worse than others, and so should not lead or borrow addresses.
     func avoid(_ nodes: Set<NodeID>) { unfit = nodes }
 
-    /// From now on this node uses nothing that it was lent; it is about to stop.
+    /// Stops using borrowed addresses permanently, because the node is about to shut down.
     func leave() { isLeaving = true }
 
-    /// Whether what is lent to this node, or by it, shall outlast a pause.
+    /// Sets whether loans to and from this node must outlast the pause of an upgrade.
     func prepareToPause(_ pauses: Bool) { self.pauses = pauses }
 
-    /// Only the leader to whom it was said acts on it: read again after a restart, or by a later leader, it is old.
+    /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
+    /// replayed after a restart, or applied by a later leader, is obsolete.
     private func moveLeadership(_ raft: Status) {
         guard let (move, term) = wantedMove else { return }
         wantedMove = nil
         guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
-        // A node of a released program accepts a request for any target.
+        // Nodes of the first release accept a request for any target, so the target is checked again here.
         if let target = move.target, eligibility.ineligible.contains(target), !eligibility.outdated.contains(raft.id) {
             return Log.warning("members: not moving leadership to node \(target), which is a witness or too old")
         }
@@ -244,7 +247,8 @@ final class ClusterHost: ConsensusHost {
         confirmSurrender()
     }
 
-    /// Others may be told of the release once no address is left here.
+    /// Confirms a surrendered lease to Raft once no address is left on this machine. Only then may other nodes be told
+    /// of the release.
     private func confirmSurrender() {
         guard let term = surrendered, virtualIP.isClear else { return }
         surrendered = nil
@@ -292,10 +296,10 @@ final class ClusterHost: ConsensusHost {
 
     func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }
 
-    /// Another process of this node goes on with the addresses.
+    /// Leaves the virtual addresses in place for the new process of an upgrade.
     func leaveAddresses() { virtualIP.leaveToNewProcess() }
 
-    /// Gives the addresses up for good; the node is about to stop.
+    /// Releases the virtual addresses permanently, because the node is about to stop.
     func shutDown() {
         isShuttingDown = true
         _ = virtualIP.turn(now: .now(), lease: nil, share: .all, isShuttingDown: true)

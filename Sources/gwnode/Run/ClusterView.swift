@@ -5,50 +5,51 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// The cluster as this node's consensus thread saw it at the end of its latest turn.
+/// A snapshot of the cluster as this node's consensus thread saw it at the end of its latest turn.
 struct ClusterView: Sendable {
     var state: ClusterState
-    /// Clients are served by this state. It trails `state` by one disk write, and is nil until the log is replayed.
+    /// The state that clients are served from. It trails `state` by one disk write, and is nil until the log is
+    /// replayed.
     var served: ClusterState?
-    /// Committed changes have not taken effect on this node for too long.
+    /// Whether committed changes have failed to take effect on this node for too long.
     var isStale: Bool
     var raft: Status
     /// The peers with an open connection.
     var connected: [NodeID]
-    /// As in `TurnView`.
+    /// The number of peer connections opened so far. A change means that a peer may have missed messages.
     var openedConnections: UInt64
-    /// The virtual addresses that this node holds.
     var heldAddresses: [IPAddress]
-    /// What is kept back of that which arrives for them.
+    /// The kind of incoming packets that are currently held back for the virtual addresses.
     var onHold: ArrivalHold
     var fence: Fence
     var guardIdentity: GuardIdentity?
-    /// With what this node's guard signs.
+    /// The key with which this node's guard signs its release notices.
     var noticeKey: NoticeKey
-    /// Connections that changed nodes.
+    /// The counts of client connections migrated to and from this node.
     var moved: MovedConnections
-    /// Connections of nodes that died.
+    /// The counts of client connections that this node rebuilt after another node died.
     var rebuilt: RebuiltConnections
     var sightings: [NodeID: StatusSources.Sighting]
 
-    /// Operators see this state. While the commit index is unknown, it is the result of the whole log, which clients get too.
+    /// The state to show to operators. While the commit index is unknown, this is the result of the entire log, which
+    /// is also what clients are served from.
     var shown: (state: ClusterState, applied: LogIndex) {
         guard raft.isReplaying, let served else { return (state, raft.applied) }
         return (served, raft.last.index)
     }
 }
 
-/// The latest view, for any thread; `changed` is woken when there is something to act on.
+/// Shares the latest `ClusterView` between threads, and calls `wake` when a change requires action.
 final class SharedClusterView: Sendable {
     private let latest = Mutex<ClusterView?>(nil)
     private let wake: @Sendable () -> Void
 
     init(wake: @escaping @Sendable () -> Void) { self.wake = wake }
 
-    /// nil until the consensus thread has made its first turn.
+    /// The latest view, or nil until the consensus thread has completed its first turn.
     var current: ClusterView? { latest.withLock { $0 } }
 
-    /// Nothing else has changed.
+    /// Updates only the lease in the latest view, without waking the control thread.
     func extend(_ lease: Lease) { latest.withLock { $0?.raft.lease = lease } }
 
     func publish(_ view: ClusterView, stateHasChanged: Bool) {
@@ -66,7 +67,7 @@ final class SharedClusterView: Sendable {
 }
 
 extension NodeReport {
-    /// What this node says of itself.
+    /// Builds the report that this node sends to its peers about itself.
     init(of view: ClusterView?, serving: Serving, renewals: [UInt64] = [], sample: LiveSample? = nil) {
         self.init(
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,

@@ -5,9 +5,9 @@ import Synchronization
 import TLS
 import VirtualIP
 
-/// One running node: the parts of the process and how they are tied together.
+/// A running gateway node. It creates the components of the process, wires them together, and stops them.
 final class GatewayNode: Sendable {
-    /// How long running requests may take to finish when the node stops.
+    /// The time that in-flight requests get to finish when the node stops.
     private static let drainLimit = Nanoseconds.seconds(30)
 
     let configuration: NodeConfiguration
@@ -26,16 +26,17 @@ final class GatewayNode: Sendable {
     private let control: Posix.Thread
     private let failure = Mutex<RaftNodeError?>(nil)
     let configPath: String
-    /// Where the program lay when this process began.
+    /// The path of the executable when this process started. An upgrade runs the file that is at this path by then.
     let program: String
-    /// What the next process of this node needs to go on with the guard; nil where there is none.
+    /// Returns the state and descriptors with which a new process takes over the guard. Nil if there is no guard.
     let passGuard: (@Sendable () -> PassedGuard?)?
-    /// Of another process that takes the place of this one.
+    /// The state of the upgrade that replaces this process.
     let replacement = Mutex(Replacement.none)
-    /// False while the process whose place this one has taken might yet give it to another.
+    /// False while the old process of an upgrade may still roll the upgrade back.
     private let hasProven: Atomic<Bool>
 
-    /// Starts everything, in the place of a former process if there is one. What goes wrong is said in one line.
+    /// Starts all components, taking over from `oldProcess` if this is an upgrade. Errors are thrown with a one-line
+    /// message.
     init(
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: OldProcess?
     ) throws(StartFailure) {
@@ -66,7 +67,8 @@ final class GatewayNode: Sendable {
         let raft = try Self.makeRaft(configuration, inheriting: passed?.raft)
         workers.tokenKeys.join { note, node in raft.send(note: note, to: node) }
         let troubles = AddressTroubles(node: configuration.node.name, serving.supplement)
-        // Made here so that its errors are told; only the consensus thread ever uses it.
+        // The address controller is created here so that its errors fail the startup. Only the consensus thread uses it
+        // afterwards.
         nonisolated(unsafe) let virtualIP = try AddressKeeping.keeper(
             configuration, workers, continuity.custody, inheriting: passed?.guard,
             onChange: { raft.perform { _ in } }, noteTroubles: troubles.note)
@@ -147,7 +149,8 @@ final class GatewayNode: Sendable {
         control.join()
     }
 
-    /// What another process could not take along may go on for some time yet.
+    /// Stops the workers after an upgrade. Connections that could not move to the new process get the drain timeout to
+    /// finish.
     func stopRemains() { workers.stop(drainingUntil: .now() + GatewayNode.drainLimit) }
 
     private static func makeRaft(
@@ -185,7 +188,8 @@ final class GatewayNode: Sendable {
         }
     }
 
-    /// Another one than Raft's: each belongs to its thread.
+    /// Loads the node certificate for the admin API. Raft loads its own instance, because each is confined to one
+    /// thread.
     private static func adminCertificate(
         _ node: NodeConfiguration
     ) throws(StartFailure) -> sending NodeCertificate? {
@@ -195,14 +199,15 @@ final class GatewayNode: Sendable {
         }
     }
 
-    /// Why the node can not go on: consensus ended by itself, or the others removed this node; nil while it can.
+    /// The reason why the node must stop: Raft has failed, or the node was removed from the cluster. Nil while the node
+    /// can run.
     var failureReason: RaftNodeError? {
         if let reason = failure.withLock({ $0 }) { return reason }
         let removed = MemberDirectory(of: view.current, configuration).removed
         return removed.contains(configuration.node.id) ? .removed : nil
     }
 
-    /// Gives up the virtual addresses and leadership, lets running requests finish, and ends all threads.
+    /// Releases the virtual addresses and leadership, lets in-flight requests finish, and stops all threads.
     func stop(finishingWithin limit: Nanoseconds = GatewayNode.drainLimit) {
         Log.info("stopping: moving the virtual addresses, then finishing open requests")
         mover.leave()
@@ -218,10 +223,9 @@ final class GatewayNode: Sendable {
         admin.stop()
     }
 
-    /// Takes what certificates' files hold now.
     func reloadCertificates() { _ = events.post(.reloadCertificates) }
 
-    /// Opens the access log again, for whoever has renamed its file.
+    /// Reopens the access log file, for log rotation.
     func reopenLogs() { workers.reopenAccessLog() }
 
     private static func adminToken(_ configuration: NodeConfiguration) throws(StartFailure) -> AdminToken? {

@@ -3,14 +3,14 @@ import Posix
 import Raft
 import Synchronization
 
-/// Runs the `LimitAgent` of this node, on a thread of its own: nothing of it may delay a heartbeat.
+/// Runs this node's `LimitAgent` on a dedicated thread, so that rate limiting never delays a Raft heartbeat.
 final class LimitKeeper: Sendable {
     private static let mailboxCapacity = 1 << 16
 
     let limiter: RateLimiter
     private let events: Mailbox<RateLimiter.Event>
     private let thread = Mutex<Posix.Thread?>(nil)
-    /// Used by the control thread alone.
+    /// The cluster state that was last sent to the agent. Only the control thread uses it.
     private let sight = Mutex<LimitAgent.Sight?>(nil)
 
     init() throws(SystemError) {
@@ -18,7 +18,7 @@ final class LimitKeeper: Sendable {
         limiter = RateLimiter(events: events)
     }
 
-    /// Begins to tell other nodes and to answer requests that wait.
+    /// Starts the thread, which exchanges counts with other nodes and decides on suspended requests.
     func start(
         _ workers: WorkerPool, send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void
     ) throws(SystemError) {
@@ -26,7 +26,7 @@ final class LimitKeeper: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// To be called after every event of the cluster, on the control thread.
+    /// Passes changes of role and connectivity to the agent. Call on the control thread after every cluster event.
     func follow(_ view: ClusterView?) {
         guard let view else { return }
         let present = LimitAgent.Sight(view)
@@ -37,16 +37,16 @@ final class LimitKeeper: Sendable {
         if isNews { events.post(.follow(present)) }
     }
 
-    /// On the consensus thread.
+    /// Queues a rate limit message from another node. Called on the consensus thread.
     func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
 
-    /// Tells the others what they do not know yet, and ends; requests go on by what this node knows.
+    /// Sends the unreported counts to the other nodes and stops the thread. Later requests are decided from local state
+    /// alone.
     func stop() {
         events.insist(on: .stop)
         thread.withLock { $0.take() }?.join()
     }
 
-    /// The body of the thread.
     private func run(_ workers: WorkerPool, _ send: (_ note: [UInt8], _ node: NodeID) -> Void) {
         var agent = LimitAgent(limiter)
         func carryOut(_ outputs: [LimitAgent.Output]) {
@@ -74,7 +74,7 @@ final class LimitKeeper: Sendable {
                 case .stop:
                     limiter.end()
                     carryOut(agent.end(at: now))
-                    // Of requests that asked meanwhile.
+                    // Decide the requests that were queued while the agent was stopping.
                     for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
                     return carryOut(agent.turn(at: now))
                 }

@@ -5,11 +5,11 @@ import Posix
 import Raft
 import Synchronization
 
-/// `gwnode run`: one node, until a signal or a failure that it can not go on after.
+/// Implements `gwnode run`, which runs one node until a stop signal or a fatal error.
 enum Run {
     private static let signals = [SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2]
 
-    /// Returns after a stop that was asked for.
+    /// Runs the node and returns its exit code after an orderly stop.
     static func start(configPath: String) throws(CommandFailure) -> ExitCode {
         defer { Log.flush() }
         do throws(StartFailure) {
@@ -19,7 +19,7 @@ enum Run {
         }
     }
 
-    /// A process that another one of this node has started to take its place.
+    /// Runs the node as the new process of an upgrade, taking over from the old process that started this one.
     static func takeOver(configPath: String) -> ExitCode {
         guard let oldProcess = OldProcess() else { return .failure }
         defer { Log.flush() }
@@ -32,11 +32,15 @@ enum Run {
         }
     }
 
-    /// - Parameter oldProcess: in whose place; nil for a node that did not run.
+    /// Runs the node until it stops.
+    ///
+    /// - Parameter oldProcess: The process to take over from, or nil for a fresh start.
     private static func run(_ path: String, in oldProcess: OldProcess?) throws(StartFailure) -> ExitCode {
-        // What is ignored never arrives, and whoever starts programs with nohup(1) wants to reload them, too.
+        // nohup(1) sets SIGHUP to be ignored, and an ignored signal is never delivered. Restore the default so that
+        // reloading still works.
         signal(SIGHUP, SIG_DFL)
-        // Before any other thread, so that all of them leave the signals to this one.
+        // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
+        // receives them.
         let arrivals = try StartFailure.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
         ignoreBrokenPipes()
         let (configuration, seed) = try prepare(path)
@@ -68,9 +72,10 @@ enum Run {
         return .removed
     }
 
-    /// Reads the files of a node, and makes this process ready to be one.
+    /// Reads the node file and the seed configuration, and sets up logging, the allocator and resource limits.
     static func prepare(_ path: String) throws(StartFailure) -> (NodeConfiguration, SeedConfiguration?) {
-        // Else the allocator keeps such blocks after the first of them was freed, and a peak's memory with them.
+        // Fix the mmap threshold. Otherwise glibc raises it after the first large block is freed, and then retains the
+        // memory of a load peak.
         clinux_set_mapped_allocations(256 << 10)
         let configuration = try read(path)
         Log.setFormat(configuration.logFormat)
@@ -81,7 +86,8 @@ enum Run {
         return (configuration, try seed(of: configuration))
     }
 
-    /// Until the node shall stop; the reason when nobody asked for it.
+    /// Handles signals until the node must stop. Returns the error that stopped the node, or nil after a stop signal or
+    /// an upgrade.
     private static func wait(
         _ arrivals: borrowing SignalDescriptor, _ node: GatewayNode, _ manager: ServiceManager, _ path: String
     ) -> RaftNodeError? {
@@ -105,7 +111,8 @@ enum Run {
                 case SIGUSR2: node.upgrade { _ in }
                 default:
                     if node.isBeingReplaced {
-                        // Nothing is stopped half way; afterwards this process has only the rest to end.
+                        // Never interrupt an upgrade halfway. Only the connections that remain in this process are
+                        // drained.
                         Log.info("stopping on signal \(signal): closing the connections that the upgrade left here")
                         node.stopRemains()
                         continue
@@ -123,7 +130,7 @@ enum Run {
         }
     }
 
-    /// Takes over what of the node file can change while the node runs.
+    /// Rereads the node file and applies the log level, the only setting that can change at run time.
     private static func reload(_ path: String) {
         do throws(StartFailure) {
             let configuration = try read(path)
@@ -146,14 +153,16 @@ enum Run {
         }
     }
 
-    /// A hook that can not be run would be missed at the first decision.
+    /// Verifies at startup that the scaling hook is executable, so that the error does not wait for the first scaling
+    /// decision.
     private static func checkHook(_ configuration: NodeConfiguration) throws(StartFailure) {
         guard let hook = configuration.scalingHook, access(hook.path, X_OK) != 0 else { return }
         let error = SystemError("run", hook.path)
         throw StartFailure("scalingHook.path: \(error); \(error.cure)")
     }
 
-    /// A seed that can not be read stops a new node. One that has served before only loses what it no longer needs.
+    /// Loads the seed configuration. An unusable gateway file is fatal for a new node, but only a warning for a node
+    /// that has served before and no longer needs the seed.
     private static func seed(of configuration: NodeConfiguration) throws(StartFailure) -> SeedConfiguration? {
         guard let path = configuration.gatewayFile else { return nil }
         do throws(SeedConfiguration.Failure) {

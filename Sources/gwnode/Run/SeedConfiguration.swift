@@ -6,7 +6,7 @@ struct SeedConfiguration: Sendable {
     let path: String
     private let source: String
     private let configuration: GatewayConfiguration
-    /// What the cluster's members have to know before it can be proposed.
+    /// The feature level that the cluster must have before this configuration can be proposed.
     let need: LevelNeed?
 
     enum Failure: Error, CustomStringConvertible {
@@ -38,7 +38,7 @@ struct SeedConfiguration: Sendable {
         }
     }
 
-    /// Applies only if there is no configuration yet.
+    /// The command that installs the seed. It has an effect only if the cluster has no configuration yet.
     var command: Command { .applyConfiguration(Self.change(source, configuration, author: path)) }
 
     private static func change(

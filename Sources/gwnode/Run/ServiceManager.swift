@@ -2,10 +2,10 @@ import CLinux
 import Glibc
 import Posix
 
-/// Tells systemd how the service is (sd_notify(3)); does nothing when nobody asked for it.
+/// Reports the service's state to systemd (sd_notify(3)). Does nothing if NOTIFY_SOCKET is not set.
 struct ServiceManager: Sendable {
     private let path: String?
-    /// How often `keepAlive` must be called; nil when systemd keeps no watch.
+    /// The interval at which `pingWatchdog` must be called, or nil if systemd's watchdog is disabled.
     let watchdogInterval: Nanoseconds?
 
     init() {
@@ -16,7 +16,7 @@ struct ServiceManager: Sendable {
 
     func ready() { send("READY=1\nSTATUS=serving") }
     func stopping() { send("STOPPING=1") }
-    /// Another process is the service from now on.
+    /// Tells systemd that `pid` is now the main process of the service.
     func nameMainProcess(_ pid: pid_t) { send("MAINPID=\(pid)\nSTATUS=serving") }
     func keepAlive() { send("WATCHDOG=1") }
 
@@ -28,7 +28,7 @@ struct ServiceManager: Sendable {
         let descriptor = FileDescriptor(owning: raw)
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
-        // A leading @ stands for the zero byte of an abstract address.
+        // A leading @ stands for the zero byte that starts an abstract socket address.
         let name = path.utf8.enumerated().map { $0 == 0 && $1 == UInt8(ascii: "@") ? 0 : $1 }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
         let length = socklen_t(MemoryLayout<sa_family_t>.size + name.count)

@@ -1,6 +1,6 @@
 import Posix
 
-/// Why a node did not start, and what to do about it, in one line.
+/// The reason why a node could not start, as a one-line message with a hint on how to fix it.
 struct StartFailure: Error, CustomStringConvertible {
     let description: String
 

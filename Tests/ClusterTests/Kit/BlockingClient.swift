@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// A blocking HTTP/1.1 client with a deadline for each read, as a plain user of the gateway would have.
+/// A simple blocking HTTP/1.1 client with a timeout on each read.
 struct BlockingClient: ~Copyable {
     struct Response {
         var status: Int
@@ -13,7 +13,7 @@ struct BlockingClient: ~Copyable {
     enum Failure: Error {
         case connect(Int32)
         case send(Int32)
-        /// Closed or timed out before the response was whole.
+        /// The connection closed or timed out before the response was complete.
         case receive(Int32)
         case malformed(String)
     }
@@ -26,7 +26,7 @@ struct BlockingClient: ~Copyable {
         let raw = Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard raw >= 0 else { throw .connect(errno) }
         let socket = FileDescriptor(owning: raw)
-        // The timeout for sending is also the one for connecting.
+        // SO_SNDTIMEO also limits how long `connect` blocks.
         var limit = timeval(
             tv_sec: timeoutMilliseconds / 1000, tv_usec: timeoutMilliseconds % 1000 * 1000)
         let size = socklen_t(MemoryLayout<timeval>.size)
@@ -45,7 +45,7 @@ struct BlockingClient: ~Copyable {
         return try answer()
     }
 
-    /// Sends a request; `answer` brings what comes of it.
+    /// Sends a request without waiting for the response. Call `receiveResponse` to read it.
     func ask(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
     ) throws(Failure) {
@@ -101,7 +101,7 @@ struct BlockingClient: ~Copyable {
         buffer += chunk[..<count]
     }
 
-    /// One request on a connection of its own.
+    /// Sends one GET request on a new connection.
     static func get(
         _ address: SocketAddress, _ path: String = "/", timeoutMilliseconds: Int = 10_000
     ) throws(Failure) -> Response {

@@ -3,9 +3,9 @@ import Raft
 import Testing
 import Waiting
 
-/// Takes the place of a killed node, and tells the others what no sound node would.
+/// Impersonates a killed node and sends Raft messages that a correct node would never send.
 final class FaultyNode {
-    /// Of that node when it was killed.
+    /// The term of the impersonated node when it was killed.
     let term: Term
     private let poller: SharedPoller
     private let transport: Transport
@@ -22,7 +22,7 @@ final class FaultyNode {
         transport.connect(to: cluster.nodes.map { PeerAddress(id: NodeID(UInt64($0.id)), address: "\($0.raft)") })
     }
 
-    /// Repeats `message` to all that run, until each has logged `complaint`.
+    /// Sends `message` to all running nodes repeatedly, until each has logged `logText`.
     func tell(_ message: Message, to cluster: TestCluster, until complaint: String) throws {
         let isHeard = eventually(every: 20) { () -> Bool? in
             let now = Instant.now()
@@ -40,7 +40,7 @@ final class FaultyNode {
 }
 
 extension TestCluster {
-    /// Of a node that does not run.
+    /// Opens the storage of a node, which must not be running.
     func storage(
         of id: Int, into recovered: inout NodeStorage<FileSystem>.Recovered
     ) throws -> NodeStorage<FileSystem> {

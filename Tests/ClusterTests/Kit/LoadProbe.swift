@@ -3,12 +3,12 @@ import Posix
 import Synchronization
 import Waiting
 
-/// A client that asks for one path again and again, a new connection each time, until it is stopped.
+/// A client that requests one path in a loop, on a new connection each time, until it is stopped.
 final class LoadProbe: Sendable {
     struct Outcome: Sendable {
         var succeeded = 0
         var failures: [String] = []
-        /// The longest time from one good answer to the next.
+        /// The longest time between two successful responses.
         var longestGap = Nanoseconds.zero
     }
 
@@ -38,7 +38,7 @@ final class LoadProbe: Sendable {
         self.thread.withLock { $0 = thread }
     }
 
-    /// Waits until the client has had `count` more good answers; false after the deadline.
+    /// Waits for `count` more successful responses. Returns false on timeout.
     func waitForSuccesses(_ count: Int, within limit: Nanoseconds = .seconds(20)) -> Bool {
         let target = state.withLock { $0.outcome.succeeded } + count
         return eventually(within: limit) { state.withLock { $0.outcome.succeeded } >= target ? true : nil } == true

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Raft
 
-/// Makes requests to the admin API that are valid except for one value, which is at or beyond some limit.
+/// Generates admin API requests that are valid except for one value, which is at or beyond a limit.
 struct RequestGenerator {
     struct Request {
         var method: String
@@ -31,7 +31,8 @@ struct RequestGenerator {
         backend = "\(cluster.backends[0].address)"
     }
 
-    /// One request with the defaults, then each `<text:DEFAULT>` and `<number:DEFAULT>` in turn with all extreme values.
+    /// Returns one request with the default values, then one for each boundary value of each `<text:DEFAULT>` and
+    /// `<number:DEFAULT>` placeholder.
     mutating func requests(for operation: AdminOperation) -> [Request] {
         let method = "\(operation.endpoint.method)".uppercased()
         return templates(for: operation).flatMap { template in
@@ -70,7 +71,7 @@ struct RequestGenerator {
             .listMembers, .getLeader, .getSnapshot, .getLive, .getKey, .deleteKey, .listConsumers, .makeConsumerKey,
             .removeConsumerKey, .removeConsumerPassword:
             return [path]
-        // The first takes no values and replaces the process; the second never ends.
+        // An upgrade takes no values and replaces the process, and a watch never ends.
         case .upgradeNode, .watch: return []
         case .getConfiguration: return [path + "?revision=<number:1>"]
         case .putConfiguration: return [path + "?message=<text:why>&name=<text:file> " + gatewayFile]
@@ -83,7 +84,7 @@ struct RequestGenerator {
         case .putRouteWeight: return [path + #" {"weight": <number:1>}"#]
         case .putRegistration:
             return [path + #" {"address": "127.0.0.2:<number:9>", "ttlSeconds": <number:60>, "weight": <number:1>}"#]
-        // Members are learners that never start, so the three running nodes keep their quorum.
+        // New members are learners that never start, so the three running nodes keep their quorum.
         case .addMember:
             let addresses = #""raft": "127.0.0.3:<number:9>", "admin": "<text:localhost>:7""#
             return [path + #" {"name": "<text:gw9>", \#(addresses), "votes": false}"#]
@@ -101,7 +102,8 @@ struct RequestGenerator {
         }
     }
 
-    /// At and beyond each limit in ASCII, and near it in letters of several bytes. U+0130 is longer in lower case.
+    /// Returns ASCII strings at and just over each byte limit, and multibyte strings near it. U+0130 gets longer when
+    /// lowercased.
     private mutating func texts() -> [String] {
         Self.byteLimits.flatMap { limit in
             let letter = ["\u{130}", "\u{e9}", "\u{1f600}"][Int(random.below(3))]

@@ -4,28 +4,29 @@ import Ports
 import Posix
 import Synchronization
 
-/// A backend that answers as a test wants it, or has an illness, on a port and threads of its own. It counts the requests that come to it.
+/// An in-process backend that sends scripted responses or simulates a failure mode. It has its own port and threads,
+/// and counts the requests that it receives.
 final class ScriptedBackend: Sendable {
     enum Illness: CaseIterable {
-        /// Answers, but two seconds late.
+        /// Responds after two seconds.
         case slow
         /// Reads a request and resets the connection.
         case resetting
-        /// Answers with something that is not HTTP.
+        /// Responds with bytes that are not HTTP.
         case garbage
-        /// Lets connections wait until its queue is full, and accepts none.
+        /// Accepts no connections, and has a full accept queue.
         case notAccepting
-        /// Answers 503 at once.
+        /// Responds with 503 immediately.
         case refusing
     }
 
-    /// Acts on a request; false when its connection is to end.
+    /// Handles one request. Returns false to close the connection.
     private typealias Script = @Sendable (_ request: String, _ connection: Int32) -> Bool
 
     private let script: Script
     private let acceptor: Acceptor
     private let count = Atomic<Int>(0)
-    /// Connections that fill the queue of a backend that accepts none.
+    /// The connections that fill the accept queue in the mode `notAccepting`.
     private let fillers: [Int32]
 
     convenience init(_ illness: Illness) throws {
@@ -59,7 +60,7 @@ final class ScriptedBackend: Sendable {
 
     private func serve(_ connection: Int32) {
         var bytes = [UInt8](repeating: 0, count: 16_384)
-        // The requests of these tests come whole and one at a time.
+        // In these tests, each read returns exactly one complete request.
         while case let length = recv(connection, &bytes, bytes.count, 0), length > 0 {
             count.add(1, ordering: .relaxed)
             if !script(String(decoding: bytes[..<length], as: UTF8.self), connection) { return }

@@ -1,10 +1,11 @@
 import Testing
 
-/// One cluster for the tests of a serialized suite that only send commands and requests. They must not rely on its revision.
+/// Shares one cluster among the tests of a serialized suite that only send commands and requests. The tests must not
+/// assume a particular configuration revision.
 struct SharedCluster: SuiteTrait, TestScoping {
     nonisolated(unsafe) private static var running: TestCluster?
 
-    /// Returns when all nodes have applied what earlier tests did.
+    /// Returns the shared cluster once all nodes have applied the changes of earlier tests.
     static func get() throws -> TestCluster {
         let cluster = try running ?? TestCluster()
         running = cluster

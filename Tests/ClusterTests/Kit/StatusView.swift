@@ -1,5 +1,5 @@
-/// The JSON of `gwnode status` as an outside tool reads it: written down here a second time, so that a renamed key
-/// fails the tests.
+/// The JSON output of `gwnode status`, as an external tool would decode it. The schema is duplicated here on purpose,
+/// so that renaming a key fails the tests.
 struct StatusView: Decodable {
     struct VirtualAddress: Decodable {
         var address: String

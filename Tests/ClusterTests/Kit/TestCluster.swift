@@ -7,7 +7,7 @@ import Posix
 import Testing
 import Waiting
 
-/// A cluster of real `gwnode` processes on loopback, with sample backends, in a directory of its own.
+/// A cluster of real `gwnode` processes and demo backends on loopback, with its own temporary directory.
 final class TestCluster {
     static let binary = String(cString: harness_binary())
 
@@ -26,23 +26,23 @@ final class TestCluster {
     }
 
     let directory: String
-    /// With `cautious` a busy machine seldom elects needlessly. `wan` is for tests that no election may disturb, and takes
-    /// two seconds more to begin.
+    /// The Raft timing of the nodes. With `cautious`, a busy machine rarely causes a spurious election. `wan` is for
+    /// tests that tolerate no election, and takes two seconds longer to start.
     let timing: TimingProfile
     let virtualAddress: SocketAddress
     private(set) var nodes: [Node]
     private(set) var backends: [Backend]
-    /// What only the file of the last `putInForce` answers.
+    /// A random response body that identifies the configuration from the last `applyAndWait`.
     private var mark = ""
 
-    /// Starts the backends and all nodes, and waits until the virtual address is served. `more` are further members of all node
-    /// files.
+    /// Starts the backends and all nodes, and waits until the virtual address is served. `extraSettings` is added to
+    /// every node file.
     init(
         nodes count: Int = 3, backends backendCount: Int = 3, timing: TimingProfile = .cautious, more: String = ""
     ) throws {
         self.timing = timing
         directory = try TestCluster.makeDirectory()
-        // A virtual address of its own in 127.0.0.0/8 keeps two test runs on one machine apart.
+        // A random virtual address in 127.0.0.0/8 keeps concurrent test runs on one machine apart.
         let host = "127.\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254)).\(UInt8.random(in: 1...254))"
         virtualAddress = SocketAddress("\(host):\(freePort())")!
         nodes = (0..<count).map { Node(id: $0 + 1) }
@@ -69,7 +69,7 @@ final class TestCluster {
 
     var running: [Node] { nodes.filter { $0.process != nil } }
 
-    /// - Parameter wrapper: a program that runs the node's, and its arguments.
+    /// - Parameter wrapper: A command, with its arguments, that executes `gwnode`.
     func start(_ id: Int, through wrapper: [String] = []) throws {
         let log = open("\(directory)/gw\(id).log", O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
         let descriptor = FileDescriptor(owning: log)
@@ -77,27 +77,27 @@ final class TestCluster {
         nodes[id - 1].process = try ChildProcess(words[0], Array(words.dropFirst()), output: descriptor.raw)
     }
 
-    /// Kills a node as a crash would, and waits until the kernel has closed what it held.
+    /// Sends the node a signal, SIGKILL by default, and waits until the process has exited and its sockets are closed.
     func kill(_ id: Int, signal: Int32 = SIGKILL) {
         nodes[id - 1].process?.signal(signal)
         _ = nodes[id - 1].process?.wait()
         nodes[id - 1].process = nil
     }
 
-    /// Makes room for one more node, whose file is still to be written.
+    /// Reserves addresses for one more node. The caller still has to write the node file.
     func prepareNode(_ id: Int) throws {
         try #require(id == nodes.count + 1)
         nodes.append(Node(id: id))
     }
 
-    /// How node `id` ended by itself; nil when it does not.
+    /// Waits for node `id` to exit on its own. Returns nil on timeout.
     func waitForEnd(of id: Int) -> ChildProcess.End? {
         let end = eventually { nodes[id - 1].process?.poll() }
         if end != nil { nodes[id - 1].process = nil }
         return end
     }
 
-    /// Kills without waiting for anything: the clock of a failover begins here.
+    /// Sends SIGKILL and returns immediately, so that a failover can be timed from this point.
     func killAtOnce(_ id: Int) { nodes[id - 1].process?.signal(SIGKILL) }
 
     func startBackend(_ index: Int) throws {
@@ -113,9 +113,9 @@ final class TestCluster {
         backends[index].process = nil
     }
 
-    // MARK: What a user sees
+    // MARK: Status and commands
 
-    /// The status as node `id` tells it; nil when it does not answer.
+    /// Returns the status that node `id` reports, or nil if the node does not respond.
     func status(of id: Int) -> StatusView? {
         guard let response = try? BlockingClient.get(nodes[id - 1].admin, "/v1/status"), response.status == 200 else {
             return nil
@@ -123,7 +123,7 @@ final class TestCluster {
         return try? JSONDecoder().decode(StatusView.self, from: Data(response.body.utf8))
     }
 
-    /// The status as any node that runs tells it.
+    /// Returns the status from the first running node that responds.
     func status() -> StatusView? {
         for node in nodes where node.process != nil {
             if let status = status(of: node.id) { return status }
@@ -140,7 +140,7 @@ final class TestCluster {
         try #require(holder != nil, "somebody serves the virtual address\n\(logs())")
     }
 
-    /// A node refuses what needs a newer feature level until it has heard the level of every member.
+    /// A node refuses changes that need a newer feature level until it knows the level of every member.
     private func waitUntilAcquainted() throws {
         for node in nodes {
             let isAcquainted = eventually { () -> Bool? in
@@ -151,8 +151,8 @@ final class TestCluster {
         }
     }
 
-    /// Waits until every running node names one leader and has applied what was committed when this was called,
-    /// whatever is written meanwhile.
+    /// Waits until all running nodes agree on a leader and have applied every entry that was committed at the time of
+    /// the call. Later writes do not extend the wait.
     func waitUntilLevel() throws {
         let running = nodes.filter { $0.process != nil }.map(\.id)
         let committed = running.compactMap { status(of: $0) }.flatMap(\.nodes).compactMap(\.commitIndex).max() ?? 0
@@ -167,7 +167,8 @@ final class TestCluster {
         try #require(level == true, "all nodes are level\n\(logs())")
     }
 
-    /// A status that a quorum confirms. During an election a node tells what it has, which may be old.
+    /// Waits for a status that a quorum confirms. During an election, a node reports its local state, which may be
+    /// stale.
     func confirmedStatus() throws -> StatusView {
         let found = eventually { () -> StatusView? in
             for node in running {
@@ -183,7 +184,8 @@ final class TestCluster {
         return try #require(status.leader)
     }
 
-    /// Applies a gateway file and waits until all workers route by it; the command alone returns at the commit.
+    /// Applies a gateway file and waits until all workers route by it. `config apply` alone returns as soon as the
+    /// change is committed.
     func putInForce(_ text: String) throws {
         try waitUntilAcquainted()
         mark = "mark-\(UInt64.random(in: 0...UInt64.max))"
@@ -193,12 +195,14 @@ final class TestCluster {
         try waitUntilInForce()
     }
 
-    /// Also for a node that was killed: it may begin with the file before the last `putInForce`.
+    /// Waits until all workers use the configuration from the last `applyAndWait`. Call this after restarting a killed
+    /// node too, because the node may start with an earlier configuration.
     func waitUntilInForce() throws {
         try waitUntilAllWorkersAnswer("/in-force") { $0.body == mark }
     }
 
-    /// The kernel spreads connections over the two workers of a node, so that many in a row meet both.
+    /// Waits until each running node returns the expected response 24 times in a row. The kernel spreads connections
+    /// over a node's two workers, so that many requests reach both.
     func waitUntilAllWorkersAnswer(_ path: String, _ isWanted: (BlockingClient.Response) -> Bool) throws {
         for node in running {
             let isAnswered = eventually { () -> Bool? in
@@ -213,8 +217,8 @@ final class TestCluster {
         }
     }
 
-    /// Runs the command line against this cluster; the exit status and what it printed.
-    /// `ids` are the nodes that it asks, all unless told.
+    /// Runs a CLI command against this cluster and returns its exit status and output. `ids` selects the nodes to
+    /// contact; the default is all.
     func run(
         _ arguments: [String], asking ids: [Int]? = nil, program: String = TestCluster.binary
     ) throws -> (status: Int32, output: String) {
@@ -229,7 +233,7 @@ final class TestCluster {
         return (status, text)
     }
 
-    /// Starts the command line against this cluster.
+    /// Starts a CLI command against this cluster without waiting for it.
     func begin(_ arguments: [String]) throws -> ChildProcess {
         let output = FileDescriptor(owning: open("/dev/null", O_WRONLY | O_CLOEXEC))
         let admins = nodes.map { "\($0.admin)" }.joined(separator: ",")
@@ -237,7 +241,8 @@ final class TestCluster {
             TestCluster.binary, arguments, output: output.raw, environment: ["GWNODE_ADMIN=\(admins)"])
     }
 
-    /// Kills nodes of this cluster that others started, and waits until they can write to its directory no more.
+    /// Kills this cluster's nodes, including those that another process started, and waits until none can write to the
+    /// cluster's directory.
     func killStrays() {
         _ = eventually { () -> Bool? in
             var areGone = true
@@ -252,7 +257,8 @@ final class TestCluster {
         }
     }
 
-    /// Runs a command again while its answer is that it can be tried again; the exit status and output of the last run.
+    /// Runs a CLI command, and repeats it while it fails with "try again". Returns the exit status and output of the
+    /// last run.
     func runUntilTaken(_ arguments: [String]) throws -> (status: Int32, output: String) {
         var last = try run(arguments)
         _ = eventually { () -> Bool? in
@@ -269,7 +275,7 @@ final class TestCluster {
         (try? String(contentsOfFile: "\(directory)/gw\(id).log", encoding: .utf8)) ?? ""
     }
 
-    /// The end of every node's log, for the message of a failed test.
+    /// Returns the tail of every node's log, for use in failure messages.
     func logs() -> String {
         nodes.map { node in
             "gw\(node.id):\n" + log(of: node.id).split(separator: "\n").suffix(30).joined(separator: "\n")
@@ -289,7 +295,8 @@ final class TestCluster {
         try gatewayFile().write(toFile: "\(directory)/gateway.json5", atomically: false, encoding: .utf8)
     }
 
-    /// `peers` are the ids of the nodes that the file lists; `more` are further members of the object.
+    /// Writes the node file of node `id`. `peers` are the IDs of the nodes that it lists, and `extraSettings` is
+    /// inserted into its top-level object.
     func writeNodeFile(
         _ id: Int, peers: [Int], join: Bool = false, virtualAddress: String = "{ provider: \"loopback\" }",
         more: String = ""
@@ -318,7 +325,7 @@ final class TestCluster {
         try text.write(toFile: "\(directory)/gw\(id).json5", atomically: false, encoding: .utf8)
     }
 
-    /// Lets node `id` prove itself with the files of `folder`, or with none.
+    /// Writes a node file that uses the certificate in `folder`, or no certificate if `folder` is nil.
     func writeNodeFile(_ id: Int, certifiedBy folder: String?) throws {
         let more = folder.map {
             """
@@ -329,7 +336,8 @@ final class TestCluster {
         try writeNodeFile(id, peers: nodes.map(\.id), more: more ?? "")
     }
 
-    /// The gateway file of this cluster: one upstream a algorithm, as in the demo. `comment` makes two files differ.
+    /// Returns a gateway file with one upstream per load-balancing algorithm, as in the demo. Use `comment` to make two
+    /// files differ.
     func gatewayFile(comment: String = "") -> String {
         let algorithms = ["round-robin", "random", "weighted", "least-connections", "ip-hash"]
         let upstreams = algorithms.map { algorithm in

@@ -6,9 +6,9 @@ import Posix
 import Synchronization
 import TLS
 
-/// A service that issues tokens, and shows its keys on a port of its own.
+/// A JWT issuer that serves its JWKS on its own port.
 final class TestKeyServer: Sendable {
-    /// Several threads sign with it, which changes nothing in it.
+    /// A signing key. It is safe to share between threads, because signing does not mutate it.
     private struct Key: @unchecked Sendable {
         let id: String
         let key: PrivateKey
@@ -40,10 +40,10 @@ final class TestKeyServer: Sendable {
 
     var address: SocketAddress { acceptor.address }
 
-    /// Whether anybody asks is said by when they did.
+    /// The times at which the JWKS was requested.
     var requests: [Instant] { state.withLock { $0.requests } }
 
-    /// Signs with a new key from now on; the one before stays valid.
+    /// Switches to a new signing key. The previous key stays valid.
     func rotate() throws {
         try state.withLock { state in
             state.made += 1
@@ -51,12 +51,12 @@ final class TestKeyServer: Sendable {
         }
     }
 
-    /// A token of the newest key.
+    /// Returns a token signed with the newest key.
     func token() throws -> String {
         try state.withLock { state in try Self.token(state.keys.last!.id, state.keys.last!.key) }
     }
 
-    /// One that names a key which the issuer does not have.
+    /// Returns a token with a key ID that the issuer does not have.
     static func forgedToken() throws -> String {
         try token("forged-\(UInt32.random(in: 0 ... .max))", PrivateKey.make())
     }

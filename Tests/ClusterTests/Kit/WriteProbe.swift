@@ -3,13 +3,14 @@ import Posix
 import Synchronization
 import Waiting
 
-/// An operator who changes a backend's mode again and again, at one node after the other, until he is stopped.
+/// A client that toggles a backend's mode in a loop, through each node's admin API in turn, until it is stopped.
 final class WriteProbe: Sendable {
     struct Outcome: Sendable {
         var succeeded = 0
-        /// Answers that say that nothing was changed and that the write can be repeated, and nodes that are not there.
+        /// The number of writes that failed to connect, or whose response says that nothing changed and a retry is
+        /// safe.
         var retryable = 0
-        /// Everything else.
+        /// The descriptions of all failures that are not retryable.
         var failures: [String] = []
     }
 
@@ -27,7 +28,7 @@ final class WriteProbe: Sendable {
     private let state: Mutex<State>
     private let thread = Mutex<Thread?>(nil)
 
-    /// `target` is the path of the backend.
+    /// - Parameter target: The backend's path in the admin API.
     init(_ admins: [SocketAddress], target: String) throws {
         state = Mutex(State(admins: admins))
         let thread = try Thread(name: "writes") { [self] in
@@ -41,7 +42,7 @@ final class WriteProbe: Sendable {
         self.thread.withLock { $0 = thread }
     }
 
-    /// From now on these nodes are asked.
+    /// Sends all further writes to these admin addresses.
     func use(_ admins: [SocketAddress]) { state.withLock { $0.admins = admins } }
 
     func waitForSuccesses(_ count: Int) -> Bool {

@@ -2,11 +2,11 @@ import Glibc
 import Posix
 import Raft
 
-/// A disk that holds a few files and forgets what is written to it.
+/// A `Disk` that serves a fixed set of files from memory and discards all writes.
 struct FileInMemory: Disk {
     struct File: Sendable {}
 
-    /// By their paths.
+    /// The file contents, keyed by path.
     let files: [String: [UInt8]]
 
     func createDirectory(_ path: String) {}

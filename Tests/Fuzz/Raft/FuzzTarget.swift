@@ -2,7 +2,7 @@ import Glibc
 import Posix
 import Raft
 
-/// The target that GWNODE_FUZZ_TARGET names, for libFuzzer; see Tests/Fuzz/run-raft.
+/// The libFuzzer entry point. Runs the target that GWNODE_FUZZ_TARGET names; see Tests/Fuzz/run-raft.
 @_cdecl("LLVMFuzzerTestOneInput")
 package func fuzzRaft(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     selected.run(Array(UnsafeBufferPointer(start: data, count: size)))
@@ -17,9 +17,9 @@ private let selected: FuzzTarget = {
     return target
 }()
 
-/// What is fed bytes that anybody may have made up. None may trap, hang or take memory out of proportion.
+/// The Raft decoders that read untrusted bytes. No input may make them trap, hang or allocate disproportionate memory.
 package enum FuzzTarget: String, CaseIterable, Sendable {
-    /// A stream between nodes, and the body of one frame.
+    /// The byte stream between two nodes, and the body of a single frame.
     case frames
     /// A segment of the write-ahead log, and the records of a batch.
     case log
@@ -40,7 +40,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
             parser.append(input[start..<min(start + 7, input.count)])
             while let body = try? parser.next() { _ = try? FrameBody.decode(body) }
         }
-        // Mutations rarely keep a checksum right: the body alone gets further.
+        // Mutations rarely preserve a checksum, so decoding the input as a bare frame body reaches more code.
         guard let body = try? FrameBody.decode(input) else { return }
         let frame = body.encoded()
         precondition((try? FrameBody.decode(Array(frame[8...]))) == body, "what was decoded is encoded as itself")

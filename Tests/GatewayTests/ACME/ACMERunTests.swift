@@ -4,7 +4,7 @@ import Posix
 import TLS
 import Testing
 
-/// Courses of orders, as an authority and this gateway write them.
+/// Tests certificate issuance against scripted exchanges with an ACME server.
 @Suite struct ACMERunTests {
     private typealias Line = (request: String, status: Int, fields: [HTTPCall.Field], body: String)
 
@@ -45,7 +45,7 @@ import Testing
             externalAccount: external, challenges: challenges, accountKey: try .make(), key: try .make())
     }
 
-    /// Plays the authority's part. Returns what the run did beside asking.
+    /// Plays the ACME server's side of the script. Returns the steps, other than requests, that the issuance took.
     private func play(_ run: inout ACMERun, _ script: [Line]) throws -> [String] {
         var (steps, now, nonces, current): ([String], Instant, Int, String?) = ([], .zero, 0, nil)
         var rest = script[...]
@@ -108,7 +108,7 @@ import Testing
         let script: [Line] = [
             Self.begin[0], Self.begin[1], ("POST /order/1", 200, [], Self.order("pending")),
             ("POST /authz", 200, [], #"{"status":"pending","challenges":\#(Self.challenges)}"#),
-            // The former leader had announced it.
+            // The previous leader has already asked the server to validate this challenge.
             ("POST /c2", 400, [], Self.problem("malformed")), ("POST /authz", 200, [], #"{"status":"valid"}"#),
         ]
         #expect(try play(&run, script + Self.end) == ["show tls-alpn-01 t2", "wait 1.0", "wait 3.0", "issued PEM"])

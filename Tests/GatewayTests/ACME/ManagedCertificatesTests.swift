@@ -4,7 +4,7 @@ import Raft
 import TLS
 import Testing
 
-/// What the cluster agrees on about certificates that it gets by itself.
+/// Tests the replicated state of the certificates that the cluster obtains through ACME.
 @Suite struct ManagedCertificatesTests {
     private static let stamp = WallTime(millisecondsSince1970: 1_000_000)
     private static let directory = "https://ca.test/directory"

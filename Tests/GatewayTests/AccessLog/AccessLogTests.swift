@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// The access log of a real worker.
+/// Tests the access log with a real worker.
 @Suite struct AccessLogTests {
     @Test func combinedLineSaysWhoAskedForWhatAndWhatCameOfIt() throws {
         let log = try TestLog(.combined)
@@ -60,7 +60,8 @@ import Testing
         #expect(last.contains("\"backend\":\"\(backend.address)\""))
     }
 
-    /// What a client sends must neither end a line nor a quoted text, nor reach a terminal.
+    /// Bytes from a client must not be able to end a line or a quoted string, or to send control sequences to a
+    /// terminal.
     @Test(arguments: [AccessLogFormat.common, .combined, .json])
     func hostileBytesAreEscaped(format: AccessLogFormat) throws {
         let log = try TestLog(format)
@@ -123,7 +124,8 @@ import Testing
             #expect(gateway.wait { mute.requests.count == 1 })
             lost.resetOnClose()
         }
-        // On a kept connection the time for a head begins with its first byte, however late that is sent.
+        // On a keep-alive connection the head timeout starts with the first byte of the head, however late that
+        // arrives.
         configuration.clients.timeouts.requestHead = .milliseconds(100)
         gateway.publish(configuration)
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
@@ -142,7 +144,7 @@ import Testing
         let lost = try #require(lines.first { $0.contains("GET /mute ") })
         #expect(lost.contains("\"status\":499,\"bytes\":0,\"complete\":false"))
         #expect(lost.contains("\"backend\":\"\(mute.address)\"") && lost.hasSuffix("\"reason\":\"client-gone\"}"))
-        // An idle connection that closes asked for nothing.
+        // Closing an idle connection is not a request and logs no line.
         #expect(lines.count == 3)
     }
 
@@ -187,7 +189,7 @@ import Testing
         #expect(line.hasSuffix("\"reason\":\"response-cut-short\"}"))
     }
 
-    /// Whose a 502 is, and why.
+    /// The log shows whether a 502 came from the backend or from the gateway, and why.
     @Test func answersOfTheGatewayHaveTheirReason() throws {
         let log = try TestLog(.json)
         let backend = try TestBackend { wire, _ in
@@ -284,13 +286,13 @@ import Testing
         #expect(gateway.pool.statistics.accessLogDropped == 0)
     }
 
-    /// Nobody reads the log: clients are served all the same.
+    /// Clients are still served when nothing reads the log.
     @Test func linesThatFindNoRoomAreDroppedAndCounted() throws {
         let log = try TestLog(.combined, queueBytes: 4096, isPipe: true)
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address], options: log.options)
         let client = try gateway.connect()
-        // More than a pipe of 64 KB and the queue hold.
+        // The lines add up to more than the 64 KB pipe and the queue can hold.
         let path = "/" + String(repeating: "a", count: 500)
         for _ in 0..<400 { #expect(try client.get(path).status == 200) }
         #expect(gateway.pool.statistics.accessLogDropped > 0)
@@ -298,7 +300,8 @@ import Testing
         withExtendedLifetime(log) {}
     }
 
-    /// The pipe has no reader at first. Nothing waits for one, and the first lines are there when one comes.
+    /// The pipe has no reader at first. The gateway does not block on it, and delivers the early lines once a reader
+    /// opens it.
     @Test func pipeWithoutAReaderHoldsUpNothing() throws {
         let log = try TestLog(AccessLogContent(format: .common), isPipe: true, hasReader: false)
         let backend = try TestBackend(named: "one")
@@ -331,12 +334,12 @@ import Testing
             let refused = try gateway.connect()
             try refused.send("GET / HTTP/1.1\r\n\r\n")
             #expect(try refused.message().status == 400)
-            // The log is written when the workers have ended.
+            // The log is flushed once the workers have stopped.
             gateway.pool.stop(drainingUntil: .now() + .seconds(20))
             let lines = String(decoding: log.bytes, as: UTF8.self).split(separator: "\n")
             let status = log === none ? "\"status\":400," : "\" 400 "
             #expect(lines.count { $0.contains("/bad ") } == 1 && lines.count { $0.contains(status) } == 1)
-            // Of 1000 draws at a quarter, fewer than 150 or more than 350 happen once in 10^12 runs.
+            // With 1000 samples at 25%, a count outside 150...350 occurs once in 10^12 runs.
             let good = lines.count { $0.contains("/good") }
             #expect(log === none ? good == 0 : 150...350 ~= good)
         }

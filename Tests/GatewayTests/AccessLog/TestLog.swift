@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// A file, or a pipe that nobody reads, with a directory of its own.
+/// An access log destination in its own temporary directory: a file, or a pipe that is never read.
 final class TestLog {
     let path: String
     let options: ProxyOptions
@@ -36,7 +36,7 @@ final class TestLog {
 
     var bytes: [UInt8] { (try? readFile(path, limit: 64 << 20)) ?? [] }
 
-    /// Waits until the file has that many lines.
+    /// Waits until the file has at least `count` lines, and returns all of its lines.
     func lines(_ count: Int, _ gateway: TestGateway) throws -> [String] {
         #expect(gateway.wait { bytes.count { $0 == 0x0a } >= count })
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)

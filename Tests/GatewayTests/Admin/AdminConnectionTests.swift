@@ -4,7 +4,7 @@ import Glibc
 import Posix
 import Testing
 
-/// The deadlines of a connection, on a clock that the test sets.
+/// Tests the deadlines of an admin connection with a simulated clock.
 @Suite final class AdminConnectionTests {
     private let pair: AdminPair
     private let fields = FieldTable()
@@ -53,7 +53,7 @@ import Testing
         #expect(closes(at: connection.deadline))
     }
 
-    /// Dripping bytes does not move the deadline of a head.
+    /// Sending a head byte by byte does not extend its deadline.
     @Test func aSlowHeadGetsNoMoreTime() {
         send("GET /livez")
         #expect(waits(at: start))

@@ -26,7 +26,8 @@ import Testing
         #expect(AdminPlaces.leavers(among: all) == Array(100..<132))
     }
 
-    /// However many strangers come, some places are kept for who has shown the token.
+    /// Some connection slots stay reserved for clients that presented the token, however many unauthenticated clients
+    /// connect.
     @Test func strangersDoNotTakeTheReserve() {
         let reserve = AdminLimits.connections - AdminLimits.strangers
         var all = guests(reserve, from: "10.0.0.3", isKnown: true, first: 0)

@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// The configuration, its history, and edits of it.
+/// Tests of the endpoints for the configuration, its history and edits.
 extension AdminServerTests {
     @Test func configurationIsReplacedOnlyAtItsRevision() throws {
         let first = try exchange(head("GET /v1/config"))
@@ -30,7 +30,7 @@ extension AdminServerTests {
         #expect(history.contains("\"message\" : \"release 7: go\"") && history.contains("\"author\" : \"127.0.0.1\""))
     }
 
-    /// Each goes further back than the one before, past what was restored in between.
+    /// Each rollback restores an older revision than the previous one, and skips the revisions that rollbacks created.
     @Test func rollingBackGoesOnBackwards() throws {
         for number in 2...4 { _ = try put("/v1/config", "{a: \(number)}") }
         let back = try post("/v1/config/rollback", "")
@@ -65,7 +65,7 @@ extension AdminServerTests {
         #expect(history.split(separator: "\"revision\" : ").count == 6 && history.contains("back to 1"))
     }
 
-    /// Each reads what is in force before any of the others has changed it.
+    /// Every edit reads the current configuration before any other edit has changed it.
     @Test func editsAtTheSameTimeAreAllMade() throws {
         _ = try put("/v1/config", "{ upstreams: [{ name: \"app\", backends: [] }] }")
         let reads = Mutex<[@Sendable () -> Void]>([])

@@ -6,7 +6,7 @@ import Raft
 import Synchronization
 import Testing
 
-/// The server over real sockets, with the requests of well-behaved and of hostile clients.
+/// Tests the admin server over real sockets, with well-behaved and hostile clients.
 @Suite final class AdminServerTests {
     let node = FakeNode()
     let server: AdminServer
@@ -53,7 +53,7 @@ import Testing
         "/v1/config/history", "/v1/events", "/v1/keys", "/v1/snapshot", "/livez", "/readyz", "/metrics",
     ])
     func resourcesAnswer(path: String) throws {
-        // The two may be of different seconds.
+        // The GET and HEAD responses may be sent in different seconds.
         func undated(_ answer: String) -> String {
             let start = answer.firstRange(of: "\r\nDate: ")!.lowerBound
             let end = answer.index(start, offsetBy: "xDate: Sun, 06 Nov 1994 08:49:37 GMT".count)
@@ -73,7 +73,8 @@ import Testing
         #expect(answers.contains("Connection: close\r\n"))
     }
 
-    /// A process that leaves to another one may have connections of clients for an hour; the node can start again meanwhile.
+    /// After an upgrade the old process may keep client connections for an hour, and the node must be able to restart
+    /// meanwhile.
     @Test func whoLeavesFreesTheAddressAndAnswersYet() throws {
         let client = try AdminClient(server.address)
         try client.send(head("GET /livez"))
@@ -231,7 +232,7 @@ import Testing
         #expect(try put("/v1/backends/app/nowhere", #"{"mode": "enabled"}"#).hasPrefix("HTTP/1.1 400 "))
     }
 
-    /// Each is answered with the status and the connection is closed without a reset.
+    /// Each request gets the expected status, and the connection closes without a reset.
     @Test(arguments: [
         ("GET /nothing HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", 404),
         ("DELETE /v1/status HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", 405),

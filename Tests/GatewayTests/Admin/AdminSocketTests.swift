@@ -4,7 +4,7 @@ import Glibc
 import Posix
 import Testing
 
-/// An admin API on a socket with a path.
+/// Tests the admin API on a Unix domain socket.
 @Suite final class AdminSocketTests {
     private let node = FakeNode()
     private let directory: String
@@ -54,7 +54,7 @@ import Testing
         #expect(rights(path) == nil)
     }
 
-    /// A killed node leaves its socket.
+    /// A killed node leaves its socket file behind.
     @Test func staleSocketIsReplaced() throws {
         do { _ = try UnixSocket.listen(on: path, rights: .init()) }
         #expect(rights(path) != nil)

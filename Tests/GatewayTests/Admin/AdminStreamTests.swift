@@ -6,7 +6,7 @@ import Raft
 import Synchronization
 import Testing
 
-/// Server-sent events over real sockets, and the page that reads them.
+/// Tests server-sent events over real sockets, and the dashboard page that consumes them.
 @Suite final class AdminStreamTests {
     private let node = FakeNode()
     private let server: AdminServer
@@ -41,7 +41,7 @@ import Testing
         for watcher in watchers { #expect(try watcher.receive(through: "\"alive\":false").contains("event: status")) }
     }
 
-    /// A browser asks on the connection that brought the page.
+    /// A browser requests the stream on the connection that loaded the page.
     @Test func aStreamMayFollowOtherAnswers() throws {
         let client = try ask("/")
         let page = try client.receiveResponse()
@@ -75,7 +75,7 @@ import Testing
         }
         let refused = try ask("/v1/stream").receiveResponse()
         #expect(refused.hasPrefix("HTTP/1.1 503 "))
-        // One that leaves makes room; the server learns of it in its own time.
+        // A subscriber that disconnects frees a slot, but the server notices that asynchronously.
         watchers.removeLast()
         var answer = refused
         let deadline = Instant.now() + .seconds(20)
@@ -99,7 +99,7 @@ import Testing
     }
 }
 
-/// A stream's sending, on a clock that the test sets.
+/// Tests the output side of an event stream with a simulated clock.
 @Suite final class AdminStreamingTests {
     private let pair: AdminPair
     private let fields = FieldTable()

@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test func theLayoutStaysTheSameOverReleases() {
-        // A gateway that is upgraded must send a client to the same backend as one that is not yet.
+        // An upgraded gateway must send a client to the same backend as a gateway that has not been upgraded yet.
         let table = MaglevTable.build(keys: keys, weights: [1, 1, 1, 1, 1])
         var digest: UInt64 = 0
         for slot in table { digest = mix(digest ^ UInt64(slot)) }

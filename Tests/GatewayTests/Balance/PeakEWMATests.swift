@@ -32,8 +32,8 @@ import Testing
         #expect(unknown.cost(active: 1, at: at(1)) > slow.cost(active: 10, at: at(1)))
     }
 
-    /// Whatever is observed, the average lies between the smallest and the largest observation, and never below what
-    /// the last one has shown.
+    /// For any observations, the average lies between the smallest and the largest one, and is never below the latest
+    /// one.
     @Test(arguments: (1...20).map { UInt64($0) * 6_700_417 })
     func everyWalkStaysBetweenItsObservations(seed: UInt64) {
         var random = RandomSource(seed: seed)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Edits of one backend in a text: what changes, and that nothing else does.
+/// Tests that editing one backend in the configuration text changes that backend and nothing else.
 @Suite struct BackendEditTests {
     private static func key(_ address: String, upstream: String = "app") -> BackendKey {
         BackendKey(upstream: upstream, address: SocketAddress(address)!)
@@ -98,7 +98,7 @@ import Testing
         #expect(throws: BackendEdit.Refusal.unreadable) { try BackendEdit.remove(unknown).applied(to: "{") }
     }
 
-    /// Whatever is added and removed in whatever order, the text stays a good file with the backends that are meant.
+    /// After any sequence of additions and removals, the text is a valid file with exactly the expected backends.
     @Test(arguments: 1...20)
     func anySequenceOfEditsKeepsAGoodFile(seed: UInt64) throws {
         var random = RandomSource(seed: seed)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Names among the backends of a gateway file.
+/// Tests backends that the gateway file specifies by DNS name.
 @Suite struct BackendNameTests {
     private func reading(_ backends: String, _ more: String = "") throws -> ConfigurationReading<GatewayConfiguration> {
         let text = """

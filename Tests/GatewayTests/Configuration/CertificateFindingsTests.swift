@@ -3,7 +3,8 @@ import Posix
 import TLS
 import Testing
 
-/// For what certificate files on this node a change is refused, and of what the operator is warned.
+/// Tests which problems with this node's certificate files reject a configuration change, and which only cause a
+/// warning.
 @Suite struct CertificateFindingsTests {
     private let secrets: TestSecrets
 
@@ -62,7 +63,7 @@ import Testing
         #expect(late.problems == [] && late.warnings[0].hasPrefix("listeners[0].tls: \(file) expired on 20"))
     }
 
-    /// Certificates behind one that can not be read are missing without a word where they are used.
+    /// When the chain is served, an unreadable certificate and all that follow it are silently left out.
     @Test func brokenChainIsNotBroughtIn() throws {
         let gateway = try gateway(["server"])
         let file = secrets.pair("server").certificate

@@ -27,10 +27,10 @@ private func problems(_ text: String) -> [String] {
         ("{ a: \"${HOST}:${PORT}\" }", "{ a: \"10.0.0.7:8080\" }"),
         ("{ a: '${WORD}${EMPTY}-${_x1}' }", "{ a: 'shop-y' }"),
         ("{ port: ${PORT}, b: ${ON} }", "{ port: 8080, b: true }"),
-        // What is no reference stays, to the byte.
+        // Text that is not a reference is preserved byte for byte.
         ("{ a: \"$5 {x} $\" } // ${GONE}\n/* ${GONE} ' */", "{ a: \"$5 {x} $\" } // ${GONE}\n/* ${GONE} ' */"),
         ("{ a: \"x\\\"${PORT}\", /*/ ${GONE} */ b: '//${PORT}' }", "{ a: \"x\\\"8080\", /*/ ${GONE} */ b: '//8080' }"),
-        // The characters themselves.
+        // Escaped references stand for the literal characters.
         ("{ a: \"$${PORT} \\${PORT}\" }", "{ a: \"\\${PORT} \\${PORT}\" }"),
     ])
     func valuesComeInTheirPlaces(text: String, result: String) throws {
@@ -46,7 +46,7 @@ private func problems(_ text: String) -> [String] {
         }
     }
 
-    /// Text that a cluster has got can be read back from it and applied again.
+    /// An expanded configuration can be read back from the cluster and applied again.
     @Test(arguments: ["[\"${ODD}\", '$${PORT}', ${PORT}, \"\\${X}\"] // ${X}", "[\"$${a\"]"])
     func resolvingTwiceChangesNothingMore(text: String) throws {
         let once = try resolved(text)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// The lines that reading `text` as a gateway file gives; empty when it is right.
+/// Returns the problems that parsing `text` as a gateway file reports. The result is empty if the file is valid.
 private func problems(in text: String) -> [String] {
     do throws(ConfigurationProblems) {
         _ = try GatewayConfiguration.read(Array(text.utf8), file: "g.json5")
@@ -12,7 +12,7 @@ private func problems(in text: String) -> [String] {
     }
 }
 
-/// A file that is right but for the given parts.
+/// Returns a gateway file that is valid except, possibly, for the given parts.
 private func file(listeners: String = "[{name: 'web', port: 80}]", routes: String = "[]", upstreams: String = "[]")
     -> String
 {

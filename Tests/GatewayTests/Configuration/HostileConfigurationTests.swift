@@ -19,7 +19,7 @@ private let seedFile = """
     }
     """
 
-/// Pieces that parsers have stumbled over.
+/// Fragments that are known to break parsers.
 private let fragments: [[UInt8]] =
     [
         "{", "}", "[", "]", ",", ":", "\"", "'", "\\", "\\u", "\\ud800", "\\x", "//", "/*", "*/", "\r", "\n", "\r\n",
@@ -45,7 +45,7 @@ private func mutated(_ bytes: [UInt8], with random: inout RandomSource) -> [UInt
     return bytes
 }
 
-/// The problems of both readings of the bytes, each list for itself.
+/// Parses the bytes as a gateway file and as a node file, and returns one list of problems for each parse that fails.
 private func problems(in bytes: [UInt8]) -> [[ConfigurationProblem]] {
     var lists: [[ConfigurationProblem]] = []
     do throws(ConfigurationProblems) {
@@ -61,7 +61,7 @@ private func problems(in bytes: [UInt8]) -> [[ConfigurationProblem]] {
     return lists
 }
 
-/// A plain loop, as `count(where:)` takes seconds for the large files without the optimiser.
+/// Uses a plain loop, because `count(where:)` takes seconds on the large files in an unoptimized build.
 private func lineEnds(in bytes: [UInt8]) -> Int {
     var (index, count) = (0, 0)
     while index < bytes.count {
@@ -72,7 +72,7 @@ private func lineEnds(in bytes: [UInt8]) -> Int {
     return count
 }
 
-/// What every list of problems has to be like: not empty, in order, inside the file and safe to print.
+/// Checks that a list of problems is not empty, is sorted by position, points inside the file and is safe to print.
 private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comment: Comment) {
     #expect(!problems.isEmpty, comment)
     let lines = 1 + lineEnds(in: bytes)
@@ -111,7 +111,7 @@ private func check(_ problems: [ConfigurationProblem], of bytes: [UInt8], _ comm
         }
     }
 
-    /// Files made to be slow, a quarter of what is allowed: time that grew with the square would be hours.
+    /// Parses pathological files of a quarter of the size limit. A quadratic algorithm would take hours on them.
     @Test(
         .timeLimit(.minutes(10)),
         arguments: [

@@ -1,7 +1,8 @@
 import Gateway
 import Testing
 
-/// The value as plain JSON, numbers by their integer or double value; or the offset and text of the error.
+/// Returns the parsed value as plain JSON, with numbers as integers or doubles, or the offset and message of the syntax
+/// error.
 private func parsed(_ text: String) -> String {
     do throws(JSON5SyntaxError) {
         return describe(try JSON5Parser.parse(Array(text.utf8)))

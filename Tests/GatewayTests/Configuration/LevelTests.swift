@@ -10,7 +10,7 @@ import Testing
             """.utf8)
     }
 
-    /// Released programs do not know it, and would go on serving the configuration before.
+    /// Older releases do not know the key, and would keep serving the previous configuration.
     @Test(
         arguments: [
             ("clients: { halfClose: \"allow\" }", "clients.halfClose"),

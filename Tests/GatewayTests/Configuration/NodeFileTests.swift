@@ -11,7 +11,7 @@ private let peers = """
     ]
     """
 
-/// A file that is right but for the given parts.
+/// Returns a node file that is valid except, possibly, for the given parts.
 private func file(node: String = "{id: 1, name: 'gw1'}", peers: String = peers, rest: String = "") -> String {
     "{cluster: 'c', node: \(node), dataDirectory: 'data', peers: \(peers), \(rest)}"
 }
@@ -20,7 +20,7 @@ private func read(_ text: String, file: String = "n.json5") throws(Configuration
     try NodeConfiguration.read(Array(text.utf8), file: file)
 }
 
-/// What is wrong, without the places.
+/// Returns the problems in the node file, without their line and column.
 private func problems(in text: String) -> [String] {
     do throws(ConfigurationProblems) {
         _ = try read(text)

@@ -11,7 +11,7 @@ import Testing
         #expect(limits.connections == 17_960 && limits.backendConnections == 1000)
     }
 
-    /// However few there are, something is left for operators, other nodes and backends.
+    /// However low the descriptor limit is, some descriptors remain for operators, other nodes and backends.
     @Test(arguments: [64, 1024, 4096, 65_536])
     func clientsLeaveRoomForTheRest(descriptors: Int) {
         let limits = NodeLimits.standard.fitting(descriptors, workers: 4)

@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// Every key of a schema with its path, alternatives of tagged objects included.
+/// Returns every key of a schema with its path, including the keys of all alternatives of tagged objects.
 private func fields(of shape: SchemaShape, at path: String = "") -> [(path: String, field: FieldShape)] {
     switch shape {
     case .scalar: []
@@ -14,7 +14,7 @@ private func fields(of shape: SchemaShape, at path: String = "") -> [(path: Stri
     }
 }
 
-/// The keys at `path` that may be left out, written with their defaults.
+/// Returns the optional keys at `path` with their default values, as JSON5 members.
 private func writtenDefaults(_ all: [(path: String, field: FieldShape)], at path: String) -> String {
     all.filter { $0.path == "\(path).\($0.field.key)" }
         .compactMap { item in item.field.defaultText.map { "\(item.field.key): \($0)" } }

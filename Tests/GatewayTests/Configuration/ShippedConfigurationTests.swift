@@ -4,7 +4,7 @@ import Posix
 import Raft
 import Testing
 
-/// `cluster-configs/` of the source tree.
+/// The path of `cluster-configs/` in the source tree.
 private let directory = "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/") + "/cluster-configs"
 
 private func bytes(of path: String) -> [UInt8] {

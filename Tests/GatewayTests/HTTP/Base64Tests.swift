@@ -2,7 +2,7 @@ import Gateway
 import Testing
 
 @Suite struct Base64Tests {
-    /// RFC 4648 section 10, and letters in which the alphabets differ.
+    /// Uses the test vectors of RFC 4648 section 10, plus inputs for which the two alphabets differ.
     @Test(arguments: [
         ("", "", ""), ("f", "Zg==", "Zg"), ("fo", "Zm8=", "Zm8"), ("foo", "Zm9v", "Zm9v"),
         ("foob", "Zm9vYg==", "Zm9vYg"),

@@ -2,12 +2,12 @@ import Gateway
 import Posix
 import Testing
 
-/// On whose behalf a request was sent, as far as trusted proxies say.
+/// Tests how the original client address is derived from the fields that trusted proxies set.
 @Suite struct ClientAddressTests {
     private static let networks = ["10.0.0.0/8", "2001:db8::/32"]
 
     @Test(arguments: [
-        // Nothing said, nothing to say.
+        // An empty list yields the peer's address.
         ("", "10.0.0.1"),
         (",, ,", "10.0.0.1"),
         ("192.0.2.7", "192.0.2.7"),
@@ -16,16 +16,16 @@ import Testing
         ("2001:db9::1", "2001:db9::1"),
         ("[2001:db9::1]", "2001:db9::1"),
         ("[2001:db9::1]:80", "2001:db9::1"),
-        // The last untrusted one, whatever stands before it.
+        // The last untrusted address wins, whatever precedes it.
         ("198.51.100.1, 192.0.2.7", "192.0.2.7"),
         ("198.51.100.1, 192.0.2.7, 10.1.1.1,10.2.2.2", "192.0.2.7"),
         ("10.9.9.9, 192.0.2.7", "192.0.2.7"),
         ("unknown, 192.0.2.7", "192.0.2.7"),
-        // All trusted: the first of them.
+        // If all addresses are trusted, the first one wins.
         ("10.1.1.1, 10.2.2.2", "10.1.1.1"),
         ("::ffff:10.1.1.1", "10.1.1.1"),
         ("2001:db8::7", "2001:db8::7"),
-        // A hop that hides: the trusted one behind it.
+        // For an obfuscated or invalid hop, the trusted hop that follows it wins.
         ("192.0.2.7, unknown", "10.0.0.1"),
         ("192.0.2.7, unknown, 10.2.2.2", "10.2.2.2"),
         ("192.0.2.7, evil.example, 10.2.2.2, 10.3.3.3", "10.2.2.2"),
@@ -57,23 +57,23 @@ import Testing
         ("for=192.0.2.7;", "192.0.2.7"),
         (";;for=192.0.2.7;;proto=https", "192.0.2.7"),
         (", for=198.51.100.1,, ,for=192.0.2.7 ,", "192.0.2.7"),
-        // Characters behind backslashes are themselves, and a port may be hidden.
+        // Backslash escapes stand for the escaped character, and a port may be obfuscated.
         ("for=192.0.2.7;host=\"a\\\"b\"", "192.0.2.7"),
         ("for=\"192.0.2.\\7:\\80\"", "192.0.2.7"),
         ("for=\"[2001:db9::1]:_web-1\"", "2001:db9::1"),
         ("for=\"192.0.2.7:_\"", "10.0.0.1"),
         ("for=\"\(String(repeating: "\\1", count: 100))\"", "10.0.0.1"),
         ("host=\"a,b;c\";for=192.0.2.7", "192.0.2.7"),
-        // No node, or one that hides.
+        // The node is missing, unknown or obfuscated.
         ("proto=https", "10.0.0.1"),
         ("for=unknown", "10.0.0.1"),
         ("for=192.0.2.7, for=_hidden, for=10.2.2.2", "10.2.2.2"),
-        // A quote that a client opened in front of what a proxy added must not swallow it.
+        // An unclosed quote from the client must not swallow the element that a proxy appended.
         ("for=6.6.6.6;x=\", for=192.0.2.7", "10.0.0.1"),
         ("for=6.6.6.6;x=\", for=\"192.0.2.7\"", "10.0.0.1"),
         ("for=6.6.6.6;x=\", for=192.0.2.7;host=\"a\"", "10.0.0.1"),
         ("for=6.6.6.6;x=\"\\\", for=192.0.2.7;host=\"a\"", "10.0.0.1"),
-        // Not what the grammar says.
+        // These values violate the grammar.
         ("for=192.0.2.7;for=192.0.2.8", "10.0.0.1"),
         ("for=[2001:db9::1]", "10.0.0.1"),
         ("for= 192.0.2.7", "10.0.0.1"),
@@ -113,7 +113,7 @@ import Testing
     }
 }
 
-/// What a backend is told about the client by way of a trusted proxy.
+/// Tests the forwarding fields that a backend receives for a request that came through a trusted proxy.
 @Suite struct TrustedForwardingTests {
     private let head = "GET / HTTP/1.1\r\nHost: a.example\r\n"
 
@@ -124,7 +124,8 @@ import Testing
         #expect(lines.contains("X-Forwarded-For: 198.51.100.1, 192.0.2.7, 10.0.0.1"))
         #expect(lines.filter { $0.hasPrefix("X-Forwarded-Proto") } == ["X-Forwarded-Proto: https"])
         #expect(lines.filter { $0.hasPrefix("X-Forwarded-Host") } == ["X-Forwarded-Host: b.example"])
-        // A client may have written it: a proxy that keeps one field may pass on the other.
+        // The incoming Forwarded field may be forged: a proxy that maintains X-Forwarded-For may pass it through
+        // unchecked.
         #expect(
             lines.filter { $0.hasPrefix("Forwarded") } == ["Forwarded: for=192.0.2.7;host=\"a.example\";proto=http"])
     }

@@ -3,8 +3,8 @@ import Glibc
 import Posix
 import Testing
 
-/// The dialogues of `Tests/Corpus/http/exchanges.vectors`: a client and a backend that speak in turns, byte for byte,
-/// with a real worker between them.
+/// Runs the dialogues of `Tests/Corpus/http/exchanges.vectors`, in which a client and a backend exchange exact bytes
+/// through a real worker.
 @Suite struct DialogueTests {
     @Test(arguments: try Dialogue.load("exchanges.vectors"))
     func comesOutAsWritten(dialogue: Dialogue) throws {
@@ -27,7 +27,7 @@ import Testing
     }
 }
 
-/// One dialogue of a vector file. The format is told in `Tests/Corpus/http/README.md`.
+/// One dialogue of a vector file. `Tests/Corpus/http/README.md` describes the format.
 struct Dialogue: Sendable, CustomTestStringConvertible {
     enum Party: String { case client, backend }
 
@@ -68,7 +68,7 @@ struct Dialogue: Sendable, CustomTestStringConvertible {
     }
 }
 
-/// One end of a dialogue.
+/// The client or backend side of a dialogue.
 private final class DialogueParty {
     private let wire: Wire
     private var head = ""
@@ -96,7 +96,7 @@ private final class DialogueParty {
         case .chunks:
             let expected = try VectorFile.bytes(step.text[...])
             var found: [UInt8] = []
-            // However the bytes were cut into chunks.
+            // Compare only the data, regardless of how it was split into chunks.
             while found.count < expected.count {
                 let line = String(decoding: try wire.bytes(through: "\r\n").dropLast(2), as: UTF8.self)
                 let size = try #require(Int(line, radix: 16))

@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// Request bodies, early and interim responses, upgrades.
+/// Tests request bodies, early and interim responses, and upgrades.
 @Suite struct ExchangeBodyTests {
     @Test func bodyWaitsForTheBackendThenGoesOn() {
         var exchange = Exchange(.post(.length(5)))

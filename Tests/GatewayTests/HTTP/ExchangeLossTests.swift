@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// What becomes of an exchange when one side goes away.
+/// Tests what happens to an exchange when the client or the backend disconnects.
 @Suite struct ExchangeLossTests {
     @Test func bodyIsCutShort() {
         var exchange = Exchange.awaiting(.get)

@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// When a request may be sent again.
+/// Tests when a request may be retried.
 @Suite struct ExchangeRetryTests {
     @Test(arguments: [HTTPMethod.get, .post])
     func refusedConnectionGoesToAnotherBackend(method: HTTPMethod) {

@@ -1,14 +1,14 @@
 import Gateway
 
 extension Exchange {
-    /// An exchange whose request went to a backend.
+    /// Returns an exchange whose request has been sent to a backend.
     static func awaiting(_ traits: RequestTraits) -> Exchange {
         var exchange = Exchange(traits)
         _ = exchange.handle(.connected)
         return exchange
     }
 
-    /// An exchange whose response head went to the client.
+    /// Returns an exchange whose response head has been sent to the client.
     static func replying(_ traits: RequestTraits, _ framing: BodyFraming) -> Exchange {
         var exchange = awaiting(traits)
         _ = exchange.handle(.response(.ok(framing)))
@@ -16,13 +16,13 @@ extension Exchange {
     }
 }
 
-/// A client's HTTP/1 connection as a worker has it: its session, and the exchange of its latest request.
+/// An HTTP/1 client connection as a worker drives it: the session and the exchange of the current request.
 struct Conversation {
     private(set) var session = HTTP1Session()
     private(set) var exchange: Exchange
-    /// How the latest response goes out.
+    /// The framing of the current response.
     private(set) var reply = HTTP1Session.Reply()
-    /// What follows; nil while the request is under way.
+    /// What happens to the connection after the request, or nil while the request is in flight.
     private(set) var next: HTTP1Session.Next?
 
     init(_ exchange: Exchange) {
@@ -32,21 +32,21 @@ struct Conversation {
 
     init(_ request: RequestTraits) { self.init(Exchange(request)) }
 
-    /// A request that went to a backend.
+    /// Returns a connection whose request has been sent to a backend.
     static func awaiting(_ request: RequestTraits) -> Conversation {
         var conversation = Conversation(request)
         conversation.handle(.connected)
         return conversation
     }
 
-    /// Goes on with the connection's next request.
+    /// Starts the next request on the connection.
     mutating func ask(_ exchange: Exchange) {
         self.exchange = exchange
         (reply, next) = (HTTP1Session.Reply(), nil)
         session.begin(exchange.request)
     }
 
-    /// The connection is to end with the next response.
+    /// Makes the connection close after the next response.
     mutating func drain() { session.endsAfterResponse = true }
 
     @discardableResult

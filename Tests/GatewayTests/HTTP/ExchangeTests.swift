@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// What becomes of a request, its backend's connection, and what the gateway answers itself.
+/// Tests the outcome of a request, the reuse of its backend connection, and local responses.
 @Suite struct ExchangeTests {
     @Test func getThroughAPersistentBackend() {
         var exchange = Exchange(.get)
@@ -12,7 +12,7 @@ import Testing
         #expect(exchange.isOver)
     }
 
-    /// Only an assertion stops this event, so the test fails in a build whose assertions do not run.
+    /// Only an assertion catches this event, so the test fails in a build that has assertions disabled.
     @Test func eventAfterTheEndFailsAnAssertion() async {
         let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
             var exchange = Exchange.ofUnreadHead

@@ -2,8 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// Random walks through connections and their requests: whatever client and backend do, in whatever order, what the worker is
-/// told to do keeps to the rules.
+/// Runs random walks through connections and their requests. For any order of client and backend events, the actions
+/// that the worker is given must preserve the invariants.
 @Suite struct ExchangeWalkTests {
     @Test(arguments: (1...20).map { UInt64($0) * 104_729 })
     func everyWalkKeepsToTheRules(seed: UInt64) {
@@ -20,14 +20,15 @@ import Testing
     }
 }
 
-/// A model of a worker that reports only what can happen, and checks what it is told.
+/// A model of a worker that generates only possible events and checks the actions that come back.
 private struct ExchangeWalk {
     private enum Upstream { case none, connecting, serving }
 
     private var client = Conversation(.get)
     private var isIdle = true
     private(set) var isClosed = false
-    /// Put into words only for a walk that breaks a rule, as that takes longer than the walk.
+    /// The events so far. They are formatted only if the walk violates a rule, because formatting takes longer than the
+    /// walk.
     var trace: [Any] = []
     private var upstream = Upstream.none
     private var isUnread = false
@@ -43,7 +44,7 @@ private struct ExchangeWalk {
 
     private var exchange: Exchange { client.exchange }
 
-    /// Begins a request or reports one event; returns the rule that the answer breaks, if any.
+    /// Starts a request or delivers one event. Returns the rule that the resulting actions violate, if any.
     mutating func step(_ random: inout SplitMix) -> String? {
         if random.below(20) == 0 {
             client.drain()
@@ -62,7 +63,7 @@ private struct ExchangeWalk {
         return brokenRule(event, actions)
     }
 
-    /// - Parameter request: nil where its head can not be read.
+    /// - Parameter request: The request, or nil if its head cannot be parsed.
     private mutating func begin(_ request: RequestTraits?) {
         client.ask(request.map { Exchange($0) } ?? .ofUnreadHead)
         if let request { trace.append(request) } else { trace.append("unread head") }
@@ -173,7 +174,7 @@ private struct ExchangeWalk {
 }
 
 extension ExchangeEvent {
-    /// The attempt that ended with it.
+    /// Whether the backend may have received the request in the attempt that this event ended.
     fileprivate var mayHaveBeenSeen: Bool {
         switch self {
         case .tryAgain, .declined, .upstreamEnd(.possible), .upstreamLost(.possible), .upstreamLost(.unacknowledged):

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// What goes out on the other side for a message that came in.
+/// Tests how request and response heads are rewritten when they are forwarded.
 @Suite struct ForwardingTests {
     private let context = ForwardingContext.example
 

@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// Framing towards the client, and whether its connection takes another request.
+/// Tests the framing of responses to the client, and whether the connection accepts another request.
 @Suite struct HTTP1SessionTests {
     @Test func staysOpenForTheNextRequest() {
         var client = Conversation.awaiting(.get)
@@ -82,7 +82,7 @@ import Testing
         #expect(client.next == .close)
     }
 
-    /// Nobody knows where the next one begins.
+    /// After a head that was not parsed, the start of the next request is unknown.
     @Test func unreadHeadIsAnsweredAndTheConnectionClosed() {
         for event in [ExchangeEvent.invalidRequest(.repeatedHost), .timeout(.request)] {
             var client = Conversation.awaiting(.get)
@@ -109,7 +109,8 @@ import Testing
         #expect(client.next == .close)
     }
 
-    /// It may have been left out.
+    /// The worker may drop the local response while interim responses are still being sent, so no other response may
+    /// follow.
     @Test func ownAnswerBehindAnInterimResponseCloses() {
         var client = Conversation.awaiting(.get)
         client.handle(.response(.status(103, .none)))

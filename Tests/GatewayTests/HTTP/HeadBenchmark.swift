@@ -3,7 +3,8 @@ import Glibc
 import Posix
 import Testing
 
-/// Costs of one head, for `GWNODE_BENCHMARK=1 swift test -c release --filter HeadBenchmark`.
+/// Measures the time to parse and write one head. Run it with `GWNODE_BENCHMARK=1 swift test -c release --filter
+/// HeadBenchmark`.
 @Suite(.enabled(if: getenv("GWNODE_BENCHMARK") != nil))
 struct HeadBenchmark {
     @Test func browserRequest() throws {
@@ -45,7 +46,7 @@ struct HeadBenchmark {
         print("exchange of four events: \(each) ns")
     }
 
-    /// The best of many short rounds, which other processes did not disturb.
+    /// Returns the best of many short rounds, to exclude interference from other processes.
     private static func nanosecondsEach(_ work: () -> Void) -> Int {
         let repetitions = 500
         return (0..<1000).map { _ in

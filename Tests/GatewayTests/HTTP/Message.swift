@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// A message in memory of its own, with a field table to parse it into.
+/// An HTTP message that owns its bytes, with a field table to parse it into.
 final class Message {
     struct Refused: Error, CustomStringConvertible {
         var fault: HTTPFault?
@@ -50,7 +50,7 @@ final class Message {
 
     var description: String { String(decoding: bytes, as: UTF8.self) }
 
-    /// The request head as it goes to the backend; nil if it does not fit.
+    /// Returns the request head as it is sent to the backend, or nil if it does not fit.
     func rewritten(_ head: RequestHead, _ context: ForwardingContext) -> String? {
         rewrittenBytes(head, context).map { String(decoding: $0, as: UTF8.self) }
     }
@@ -62,7 +62,7 @@ final class Message {
         }
     }
 
-    /// The response head as it goes to the client; nil if it does not fit.
+    /// Returns the response head as it is sent to the client, or nil if it does not fit.
     func rewritten(_ head: ResponseHead, _ settings: ReplySettings) -> String? {
         written {
             ResponseHeadWriter.write(
@@ -76,7 +76,7 @@ final class Message {
         return write(buffer).map { Array(buffer.prefix($0)) }
     }
 
-    /// Parses as the bytes would come in from a socket, in pieces of random sizes.
+    /// Parses the message incrementally in pieces of random size, as if it arrived from a socket.
     func parseInPieces<Head>(
         _ random: inout SplitMix,
         _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParse<Head>

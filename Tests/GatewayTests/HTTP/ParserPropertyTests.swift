@@ -2,8 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// What holds for every input: the way it was cut does not matter, nothing traps, and what is forwarded is taken
-/// again as it was meant.
+/// Tests properties that hold for every input: the result does not depend on how the bytes are split, nothing traps,
+/// and a forwarded message parses to the same meaning.
 @Suite struct ParserPropertyTests {
     private static let seeds: [UInt64] = (1...6).map { $0 * 7919 }
 
@@ -83,7 +83,7 @@ import Testing
         for vector in try VectorFile.load("requests.vectors") { try checkForwardedRequest(vector.message, 0) }
     }
 
-    /// Whatever is taken is forwarded in a form that parses to the same message again.
+    /// Checks that an accepted request is forwarded in a form that parses to the same message.
     private func checkForwardedRequest(_ bytes: [UInt8], _ seed: UInt64) throws {
         let message = Message(bytes)
         guard case .complete(let head) = message.parseRequest() else { return }
@@ -130,7 +130,7 @@ import Testing
     }
 }
 
-/// Draws places and changes of messages from a seed.
+/// A seeded generator of random positions and message mutations.
 struct SplitMix {
     private var source: RandomSource
 
@@ -140,7 +140,7 @@ struct SplitMix {
 
     mutating func below(_ bound: Int) -> Int { Int(next() % UInt64(bound)) }
 
-    /// Changes, inserts, removes or repeats some bytes, with a liking for those that matter to framing.
+    /// Changes, inserts, removes or repeats some bytes, preferring byte values that affect framing.
     mutating func mutate(_ bytes: inout [UInt8]) {
         let favourites: [UInt8] = Array("\r\n :,;\t\0/%.?#[]0159afHC".utf8) + [0x7f, 0x80, 0xff]
         for _ in 0...below(4) where !bytes.isEmpty {

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// PROXY headers as proxies write them, and as nobody should.
+/// Tests valid and malformed PROXY protocol headers.
 @Suite struct ProxyHeaderTests {
     private static let signature: [UInt8] = [13, 10, 13, 10, 0, 13, 10] + Array("QUIT\n".utf8)
     private static let v4 = [UInt8](arrayLiteral: 192, 0, 2, 7, 203, 0, 113, 1, 0xc0, 0x00, 0x01, 0xbb)

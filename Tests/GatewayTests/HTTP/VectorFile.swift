@@ -4,7 +4,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// One message of a vector file and what must come of it. The format is told in `Tests/Corpus/http/README.md`.
+/// One message of a vector file and its expected outcomes. `Tests/Corpus/http/README.md` describes the format.
 struct MessageVector: Sendable, CustomTestStringConvertible {
     enum Expectation: Sendable {
         case accept([String: String])
@@ -33,7 +33,7 @@ enum VectorFile {
 
     private static let loaded = Mutex<[String: [MessageVector]]>([:])
 
-    /// Reads a file of `Tests/Corpus/http`, once for all tests.
+    /// Loads a file from `Tests/Corpus/http` and caches it for all tests.
     static func load(_ name: String) throws -> [MessageVector] {
         if let known = loaded.withLock({ $0[name] }) { return known }
         let vectors = try parse(try lines(of: name))
@@ -99,7 +99,7 @@ enum VectorFile {
         }
     }
 
-    /// Resolves escapes.
+    /// Returns the bytes of `text` with its escape sequences resolved.
     static func bytes(_ text: Substring) throws -> [UInt8] {
         var result: [UInt8] = []
         var rest = text

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Every vector of `Tests/Corpus/http`: parsing, body framing and what is forwarded.
+/// Checks parsing, body framing and forwarding for every vector in `Tests/Corpus/http`.
 @Suite struct VectorTests {
     @Test(arguments: try VectorFile.load("requests.vectors"))
     func request(vector: MessageVector) throws {
@@ -59,7 +59,7 @@ import Testing
         #expect(!vector.expectations.isEmpty)
     }
 
-    /// What the exchange would decide for an HTTP/1.1 client with a persistent connection.
+    /// Returns the settings that the exchange would choose for an HTTP/1.1 client with a persistent connection.
     private func settings(_ head: ResponseHead) -> ReplySettings {
         ReplySettings(
             framing: head.traits.framing == .untilClose ? .chunked : head.traits.framing, announcesClose: false,

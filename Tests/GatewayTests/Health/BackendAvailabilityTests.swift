@@ -18,7 +18,7 @@ import Testing
     private let first = BackendKey(upstream: "app", address: SocketAddress("10.0.0.1:80")!)
     private let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
 
-    /// What the nodes 1, 2 and so on report of both backends.
+    /// Returns the backend records after nodes 1, 2 and so on have each reported a verdict on both backends.
     private func records(
         _ reports: [(HealthVerdict, HealthVerdict)], first mode: BackendMode = .enabled
     ) -> [BackendKey: BackendRecord] {
@@ -68,7 +68,7 @@ import Testing
         #expect(availability(records, hasQuorum: false).usable == [first, second])
     }
 
-    /// Where nothing is left that this node reaches, those that the others reach are tried, else all that are silent.
+    /// If this node reaches no backend, it tries those that other nodes reach, or else all that fail to respond.
     @Test func theOthersAreBelievedBeforeAllIsRefused() {
         let records = records([(Self.down, Self.down), (Self.up, Self.down), (Self.up, Self.down)])
         let cut = availability(records, own: (Self.down, Self.down))

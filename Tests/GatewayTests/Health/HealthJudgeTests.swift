@@ -9,7 +9,8 @@ import Testing
     private static let bad = ProbeResult.failed(ECONNREFUSED)
     private static let neither = ProbeResult.inconclusive(EMFILE)
 
-    /// `+` a success, `-` a failure, `?` neither; the verdict after each is `u`p, `d`own or `.` for none.
+    /// In the results, `+` is a success, `-` a failure and `?` inconclusive. The verdict after each is `u` (up), `d`
+    /// (down) or `.` (none).
     @Test(arguments: [
         (1, 1, "+", "u"), (1, 1, "-", "d"), (1, 1, "+-+-", "udud"),
         (2, 2, "+-+-+--", "uuuuuud"), (2, 3, "+----", "uuudd"), (2, 3, "-+-++", "ddddu"),
@@ -37,16 +38,16 @@ import Testing
         #expect(judge.verdict == HealthVerdict(.down, reason: "status 503"))
     }
 
-    /// One that is back after a crash, say, with a certificate that has expired.
+    /// For example, a backend may come back after a crash with an expired certificate.
     @Test func whoStaysDownForAnotherReasonSaysSo() {
         let expired = ProbeResult.notSecured(.expired(atSeconds: 1_767_312_000))
         let (refused, now) = ("connect refused", "its certificate expired on 2026-01-02")
-        // Two results in a row are needed, and none may come between but one that says nothing.
+        // A new reason needs two consecutive results. Only inconclusive results may come between them.
         let steps: [(ProbeResult, changes: Bool, reason: String)] = [
             (.failed(ECONNREFUSED), true, refused), (expired, false, refused), (.failed(ECONNREFUSED), false, refused),
             (expired, false, refused), (.notHTTP, false, refused), (expired, false, refused),
             (.inconclusive(EMFILE), false, refused), (expired, true, now), (expired, false, now),
-            // The reasons of a backend that is up are left alone.
+            // The reason does not change while the backend is up.
             (.connected, false, now), (.connected, true, "connected"),
             (.status(204, isExpected: true), false, "connected"), (.status(204, isExpected: true), false, "connected"),
         ]

@@ -5,7 +5,8 @@ import Posix
 import Synchronization
 import Testing
 
-/// Answers the one request of each connection with `answer`; with nil it accepts and stays silent.
+/// Returns a backend that sends `response` to one request per connection. If it is nil, the backend accepts connections
+/// and sends nothing.
 private func makeBackend(answer: String?) throws -> TestBackend {
     try TestBackend { wire, _ in
         guard let answer else { return _ = try wire.rest() }
@@ -14,7 +15,7 @@ private func makeBackend(answer: String?) throws -> TestBackend {
     }
 }
 
-/// Collects observations, and waits for the one that a test is about.
+/// Collects health observations and lets a test wait for a particular one.
 private final class Observations: Sendable {
     private let all = Mutex<[HealthObservation]>([])
     private let mailbox: Mailbox<Void>
@@ -26,7 +27,7 @@ private final class Observations: Sendable {
         mailbox.post(())
     }
 
-    /// The first observation after `count` others that `condition` holds for; nil after ten seconds.
+    /// Waits for an observation that satisfies `condition`, skipping the first `count`. Returns nil after ten seconds.
     func first(after count: Int = 0, where condition: (HealthObservation) -> Bool) -> HealthObservation? {
         let deadline = Instant.now() + .seconds(10)
         while Instant.now() < deadline {
@@ -137,7 +138,8 @@ private func target(
         #expect(observations.first { $0.backend.address == second.address } != nil)
     }
 
-    /// A frozen process: its kernel takes connections until the queue is full, and then nothing answers at all.
+    /// Simulates a frozen process: its kernel accepts connections until the accept queue is full, and then stops
+    /// responding.
     @Test func fullAcceptQueueTimesOut() throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 0)
         let address = Socket.localAddress(of: listener.raw)!

@@ -96,7 +96,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
         let observations = schedule.finish(shared, .connected, at: begin + .seconds(1))
         #expect(observations.map(\.backend.upstream) == ["a", "b"])
         #expect(observations.allSatisfy { $0.isChange && $0.verdict?.status == .up })
-        // One more learns the verdict from the next result, and the others keep theirs.
+        // A newly added upstream gets the verdict with the next result, and the existing ones keep theirs.
         _ = schedule.replaceTargets([target(1, of: "d"), target(1, of: "b")], at: begin + .seconds(1))
         let second = started(schedule.turn(at: begin + .seconds(2)))
         #expect(second.count == 1)
@@ -118,7 +118,7 @@ private func started(_ actions: [ProbeSchedule.Action]) -> [(id: ProbeID, target
         #expect(started(schedule.turn(at: now)).count == 1)
     }
 
-    /// Whatever happens, no target has two probes at a time, and each is probed again within its interval.
+    /// For any order of events, no target has two probes in flight, and each is probed again within its interval.
     @Test(arguments: 0..<20 as Range<UInt64>) func targetsNeverStarve(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var schedule = ProbeSchedule(seed: seed)

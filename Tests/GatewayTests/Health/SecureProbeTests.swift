@@ -5,11 +5,11 @@ import TLS
 import Testing
 import Waiting
 
-/// Health checks of backends that have TLS, or should.
+/// Tests health checks of backends that are configured for TLS.
 @Suite struct SecureProbeTests {
     private static let name = "api.test"
 
-    /// What the first check of each target says.
+    /// Runs the prober until every target has a verdict, and returns the verdicts by address.
     private func verdicts(of targets: [ProbeTarget]) throws -> [SocketAddress: HealthVerdict] {
         let results = try Mailbox<HealthObservation>(capacity: 64)
         let prober = try HealthProber(seed: 1) { results.post($0) }
@@ -51,7 +51,7 @@ import Waiting
             let reason = impostor == .silent ? "timed out after 300 ms" : impostor.reason
             #expect(verdict?.reason.contains(reason) == true, "\(impostor): \(verdicts)")
         }
-        // A check without a host of its own asks for the name that TLS asks for.
+        // A check without a configured host sends the TLS server name as Host.
         #expect(good.requests.allSatisfy { $0["Host"] == Self.name })
         #expect(good.requests.isEmpty == (probe == .tcp))
     }

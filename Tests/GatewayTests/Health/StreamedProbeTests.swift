@@ -5,9 +5,9 @@ import TLS
 import Testing
 import Waiting
 
-/// Health checks over HTTP/2.
+/// Tests health checks over HTTP/2.
 @Suite struct StreamedProbeTests {
-    /// What the first check says.
+    /// Returns the verdict of the first probe.
     private func verdict(
         on backend: TestBackend, _ probe: HealthCheck.Probe, _ version: BackendVersion = .http2,
         securedBy client: TLSClient? = nil
@@ -24,7 +24,8 @@ import Waiting
         return eventually(every: 1) { results.drain().first?.verdict }
     }
 
-    /// A server with a health service, as it answers this message or this status.
+    /// Returns a backend with a gRPC health service. It responds with `message`, or with the gRPC `status` if that is
+    /// not 0.
     private static func service(_ answer: [UInt8], status: Int = 0, secured: TLSServer? = nil) throws -> TestBackend {
         try TestBackend(secured: secured) { wire, backend in
             let end = try FrameWire(serving: wire)
@@ -61,7 +62,7 @@ import Waiting
         #expect(backend.requests.first?.body == [0, 0, 0, 0, 0])
     }
 
-    /// What speaks only HTTP/2 is asked so; where a backend may choose, the handshake decides.
+    /// An HTTP/2-only backend is probed over HTTP/2. With `auto`, ALPN selects the version.
     @Test(arguments: [(BackendVersion.http2, false), (.auto, true)])
     func aPathIsAskedForAsRequestsAre(version: BackendVersion, isSecured: Bool) throws {
         let secrets = try TestSecrets()

@@ -67,7 +67,7 @@ import Testing
         #expect(few.components(separatedBy: "event: ").count == 2, "one event and nothing else: \(few)")
     }
 
-    /// A line break within a message would end it.
+    /// An unescaped line break in the data would end the server-sent event.
     @Test func aMessageIsOneLineWhateverItSays() throws {
         var view = Self.view()
         view.status.cluster = "a\nb\r\n\nevent: event\ndata: {}"

@@ -38,7 +38,7 @@ import Testing
         #expect(sample.upstreams[0].durations.total == 1)
     }
 
-    /// Its counts begin again, and must not look like an immense difference.
+    /// The counters of a re-added upstream restart at zero, which must not look like a huge delta.
     @Test func anUpstreamThatCameBackCountsFromItsNewBeginning() throws {
         var sampler = LiveSampler()
         _ = sampler.sample(Self.statistics(requests: 1), [("app", Self.counts(50, errors: 5))], at: .zero)
@@ -73,7 +73,7 @@ import Testing
         #expect(throws: DecodingFault.self) { try NodeReport(decoding: bytes) }
     }
 
-    /// Rates add up; latencies are those of all requests together, not an average of the nodes'.
+    /// Rates are summed. Latency percentiles are computed over all requests, not averaged over nodes.
     @Test func theDocumentAddsTheNodesUp() throws {
         var sources = Sample.sources()
         sources.ownSample = Self.sample(requests: 90, milliseconds: 1)
@@ -91,7 +91,7 @@ import Testing
         #expect(document.nodes[0].sentBytesPerSecond == 1500)
     }
 
-    /// A sample comes in one report out of several; the others do not take it away, but age does.
+    /// Only some reports carry a sample. A report without one keeps the previous sample until that expires.
     @Test func aSampleIsKeptUntilItIsOld() {
         var sources = Sample.sources()
         var report = Sample.report(.leader, pid: 1, applied: 17)

@@ -24,7 +24,7 @@ import Testing
         let before = [("a", Self.measures(5)), ("b", Self.measures(7)), ("idle", Self.measures(9))]
         let first = sampler.sample(Self.statistics(requests: 21), { before }, at: .zero + .seconds(1))
         #expect(first == RouteTraffic())
-        // The route "b" was removed and came back, so that its counters began again.
+        // Route "b" was removed and added again, so its counters restarted.
         let after = [("a", Self.measures(25, errors: 2)), ("b", Self.measures(6)), ("idle", Self.measures(9))]
         let traffic = sampler.sample(Self.statistics(requests: 50), { after }, at: .zero + .seconds(3))
         #expect(
@@ -49,7 +49,7 @@ import Testing
                 }, at: .zero + .seconds(second))
         }
         _ = sample(4, active: 1, at: 1)
-        // The last one ends, although none has begun.
+        // The last active request finishes, although no new one has started.
         _ = sample(4, active: 0, at: 2)
         #expect(reads == 2)
         #expect(sample(4, active: 0, at: 3) == RouteTraffic())

@@ -26,7 +26,7 @@ import Testing
     ])
     func hasTheSample(_ line: String) { #expect(lines.contains(line)) }
 
-    /// A family is announced once, before its samples, and they stand together.
+    /// Each metric family is declared once, and all of its samples directly follow the declaration.
     @Test func familiesAreWhole() {
         var announced: [String] = []
         for line in lines where !line.hasPrefix("# HELP") {

@@ -12,7 +12,7 @@ private func reply(_ zone: Zone, to question: DNSQuestion, byTCP: Bool = false) 
     return zone.answer(question.encoded(id: id), byTCP: byTCP).flatMap { DNSReply($0, to: question, id: id) }
 }
 
-/// What is read of a name server.
+/// Tests the parsing of DNS responses.
 @Suite struct DNSReplyTests {
     private static let zone: Zone = {
         var zone = Zone()
@@ -74,14 +74,14 @@ private func reply(_ zone: Zone, to question: DNSQuestion, byTCP: Bool = false) 
         #expect(DNSReply(asked.encoded(id: id), to: asked, id: id) == nil)
     }
 
-    /// As servers write them: names that lead back to earlier ones, and addresses of targets behind the answer.
+    /// Real servers compress names and put the addresses of SRV targets in the additional section.
     @Test func shortenedNamesAndAdditionsAreRead() {
         let asked = question("_http._tcp.app.internal", .service)
         var bytes = asked.encoded(id: id)
         bytes[2...3] = [0x81, 0x80]
         bytes[7] = 1
         bytes[11] = 1
-        // At 12 the name begins, with `app` at 23.
+        // The question name starts at offset 12, and its label `app` at offset 23.
         let service: [UInt8] = [0xC0, 12, 0, 33, 0, 1, 0, 0, 0, 9, 0, 10, 0, 0, 0, 0, 0x1F, 0x90, 1, 0x41, 0xC0, 23]
         let place = UInt8(bytes.count + 18)
         let address: [UInt8] = [0xC0, place, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 10, 0, 0, 9]
@@ -92,7 +92,7 @@ private func reply(_ zone: Zone, to question: DNSQuestion, byTCP: Bool = false) 
         #expect(answer.services == [DNSService(priority: 0, weight: 0, port: 8080, target: "a.app.internal")])
         #expect(answer.targets == ["a.app.internal": [IPAddress("10.0.0.9")!]])
         #expect(answer.seconds == 5)
-        // A name that leads to itself has no end.
+        // A compression pointer to itself would loop forever.
         let endless: [UInt8] = [0xC0, UInt8(bytes.count)] + service.dropFirst(2)
         #expect(DNSReply(bytes + endless, to: asked, id: id) == .malformed)
     }

@@ -3,7 +3,7 @@ import NameServer
 import Posix
 import Testing
 
-/// A resolver, the name server that it asks, and a clock that runs as fast as one likes.
+/// A DNS resolver with a simulated name server and a simulated clock.
 private struct Bench {
     private static let server = SocketAddress("10.0.0.53:53")!
     private static let silent = SocketAddress("10.0.0.54:53")!
@@ -24,7 +24,7 @@ private struct Bench {
         _ = resolver.replaceNames(Dictionary(uniqueKeysWithValues: names.map { ($0, before) }))
     }
 
-    /// Lets time pass. Answers take a millisecond.
+    /// Advances the clock. Each response takes one millisecond.
     mutating func run(_ time: Nanoseconds) {
         let end = now + time
         while true {
@@ -97,7 +97,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         bench.zone.records["app.internal"] = addresses(2)
         bench.run(.seconds(6))
         #expect(bench.problem(app) == nil)
-        // One answer alone removes nothing, however long the outage was.
+        // A single answer removes no address, however long the outage lasted.
         #expect(bench.addresses(app).contains("10.0.0.2"))
         bench.run(.seconds(4))
         #expect(bench.addresses(app) == ["10.0.0.2"])
@@ -191,7 +191,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         bench.run(.seconds(1))
         #expect(bench.addresses(.host("app")) == ["10.0.0.1"])
         #expect(bench.addresses(app) == [])
-        // As it stands it comes first, which is how containers call each other.
+        // The bare name takes precedence over the search domains, because containers address each other that way.
         bench.zone.records["app"] = addresses(3)
         bench.run(.seconds(5))
         #expect(bench.addresses(.host("app")) == ["10.0.0.3"])
@@ -229,7 +229,7 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
                 DNSEndpoint(SocketAddress("10.0.0.3:8081")!, weight: 1),
                 DNSEndpoint(SocketAddress("10.0.0.9:8082")!, weight: 500, isBackup: true),
             ])
-        // A target without an address is no reason to forget the others.
+        // An SRV target without an address does not remove the other targets.
         bench.zone.records["a.internal"] = nil
         bench.run(.seconds(10))
         #expect(bench.addresses(service) == ["10.0.0.2:8081", "10.0.0.3:8081", "10.0.0.9:8082"])
@@ -248,7 +248,8 @@ private func addresses(_ numbers: Int...) -> [Zone.Record] { numbers.map { .addr
         #expect(bench.resolver.nextDeadline == .distantFuture)
     }
 
-    /// Whatever happens between: what stood in no answer for long is gone, and what is in all answers is there.
+    /// After any sequence of failures and changes, the resolver ends up with exactly the addresses that the server
+    /// returns.
     @Test(arguments: 0..<40 as Range<UInt64>) func afterAnyTroubleTheAnswerIsTheServers(seed: UInt64) {
         var random = RandomSource(seed: seed)
         var bench = Bench(hasSilentServer: random.below(2) == 0)

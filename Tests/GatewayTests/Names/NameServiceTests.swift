@@ -4,7 +4,7 @@ import NameServer
 import Posix
 import Testing
 
-/// With real sockets, and a name server that a test has.
+/// Tests the resolver thread over real sockets against a test name server.
 @Suite struct NameServiceTests {
     private static let app = DNSName.host("app.internal")
 
@@ -20,7 +20,7 @@ import Testing
             ) { news.post(()) }
         }
 
-        /// Waits for a record of which `condition` holds.
+        /// Waits for a cache entry that satisfies `condition`.
         func first(where condition: (NameRecord) -> Bool) -> NameRecord? {
             let deadline = Instant.now() + .seconds(30)
             while Instant.now() < deadline {

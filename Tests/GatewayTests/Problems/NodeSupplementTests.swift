@@ -55,7 +55,7 @@ import VirtualIP
         }
     }
 
-    /// The released program takes a note for one of open connections, and ignores those of another version.
+    /// The first release decodes every peer message as a migration message, and ignores those with an unknown version.
     @Test func theReleasedProgramIgnoresIt() {
         #expect(throws: DecodingFault.unknownVersion(0xF0)) {
             try MigrationNote(decoding: NodeSupplement(pid: 7).encoded())

@@ -4,10 +4,9 @@ import Glibc
 import Posix
 import Testing
 
-/// Speed that can be tested on a noisy machine: what the request path does not do.
+/// Checks that the request path does not allocate. Unlike timings, allocation counts are reliable on a noisy machine.
 @Suite(.serialized) struct AllocationTests {
-    /// Without optimisation the gateway's generic code allocates where it is not specialised, so this is for
-    /// `swift test -c release`.
+    /// In unoptimised builds, unspecialised generic code allocates, so these tests need `swift test -c release`.
     #if DEBUG
         private static let isOptimised = false
     #else
@@ -27,7 +26,7 @@ import Testing
         try expectNoAllocation(TestGateway([backend.address], options: options))
     }
 
-    /// With conditions, a rewrite, fields that say something of the request, an address rule, CORS and error pages.
+    /// The route uses match conditions, a rewrite, header templates, an IP allow list, CORS and error pages.
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
         arguments: EngineBench.engines)
@@ -50,7 +49,8 @@ import Testing
         #expect(backend.requests.last?.startLine == "GET /inner/ HTTP/1.1")
     }
 
-    /// The capital in the protected path makes every request take another reading.
+    /// The capital letter in the protected path forces the router to check a second interpretation of every request
+    /// path.
     @Test(.enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"))
     func neitherDoOtherReadings() throws {
         let backend = try TestBackend(named: "one")
@@ -83,7 +83,8 @@ import Testing
             defer { allocation_counter_watch(0) }
             return allocation_counter_value()
         }
-        /// Each slot holds a buffer at one time; how much the engine allocated for that, without what the test itself does.
+        /// Makes all slots hold a buffer at once and returns the number of allocations that the engine made, excluding
+        /// those of the test itself.
         func peak() throws -> UInt64 {
             for (slot, far) in zip(slots, far) {
                 far.write("held")

@@ -4,11 +4,11 @@ import Posix
 import TLS
 import Testing
 
-/// TLS to backends: what is sent over it, what is resumed, and who is refused.
+/// TLS to backends: data transfer, session resumption and certificate verification.
 @Suite struct BackendSecurityFlowTests {
     private static let name = "api.test"
 
-    /// What a gateway has that reaches its backends by `settings`.
+    /// Builds gateways that connect to their backends with the given TLS settings.
     private struct Plan {
         let settings: TLSClientSettings
         let securities: BackendSecurities
@@ -18,7 +18,7 @@ import Testing
             securities = BackendSecurities([settings: .tls(try TLSClient(settings))])
         }
 
-        /// Trusts the authority of `secrets`, and asks for a name.
+        /// Trusts the CA of `pki` and expects the test's server name.
         init(_ secrets: TestSecrets, _ change: (inout TLSClientSettings) -> Void = { _ in }) throws {
             var settings = TLSClientSettings(
                 authority: secrets.authorityFile, serverName: BackendSecurityFlowTests.name)
@@ -68,14 +68,14 @@ import Testing
                     + (size == 0 ? "" : "\(String(size, radix: 16))\r\n\(body)\r\n") + "0\r\n\r\n")
             #expect(try client.message().body.count == size, "\(size) in a chunk")
         }
-        // One connection served them all, and nobody saw plain text.
+        // A single TLS connection served all requests.
         #expect(backend.connectionCount == 1)
         #expect(gateway.pool.statistics.backendHandshakes == 1)
         #expect(gateway.pool.statistics.failedBackendHandshakes == 0)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    /// A backend that closes each connection, so that the next request needs another.
+    /// The backend closes each connection, so every request needs a new one.
     @Test(arguments: EngineBench.engines)
     func secondConnectionResumesTheSession(engine: EngineChoice) throws {
         let secrets = try TestSecrets([Self.name])
@@ -92,7 +92,7 @@ import Testing
         #expect(backend.resumedCount == 3)
         #expect(gateway.pool.statistics.backendHandshakes == 1)
         #expect(gateway.pool.statistics.resumedBackendHandshakes == 3)
-        // Other files begin anew: neither idle connections nor sessions are used any more.
+        // Reloading the certificate files discards idle connections and cached sessions.
         let plan = try Plan(secrets)
         gateway.publish(plan.configuration([backend.address]), securities: plan.securities)
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
@@ -122,7 +122,7 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    /// The header goes before the handshake, and connections of their own are resumed too.
+    /// These connections are never pooled, but they still resume TLS sessions.
     @Test(arguments: EngineBench.engines)
     func introducedConnectionsAreSecuredBehindTheirHeader(engine: EngineChoice) throws {
         let secrets = try TestSecrets([Self.name])
@@ -160,14 +160,15 @@ import Testing
             .gateway([backend.address], engine)
         #expect(try gateway.connect().get().text == "one")
         #expect(backend.subjects == ["CN=test node 1"])
-        // Without one it is refused, which in TLS 1.3 a node learns when it believes that hands are shaken.
+        // Without a client certificate the backend rejects the node. In TLS 1.3 the node learns this only after its
+        // side of the handshake has completed.
         let bare = try Plan(secrets).gateway([backend.address], engine)
         #expect(try bare.connect().get().status >= 500)
         let reason = "it refuses this node's certificate: unknown"
         #expect(bare.wait { "\(bare.avoidance(backend.address)?.description ?? "")".contains(reason) })
     }
 
-    /// A response without a length ends with the backend's word that it is over, not with anybody's FIN.
+    /// A close-delimited response must end with the backend's close_notify, because anyone on the path can forge a FIN.
     @Test(arguments: EngineBench.engines)
     func bodyThatIsCutOffIsNotPassedOffAsWhole(engine: EngineChoice) throws {
         let secrets = try TestSecrets([Self.name])
@@ -186,7 +187,7 @@ import Testing
         #expect(gateway.pool.statistics.responses[1] == 2)
     }
 
-    // Who is refused.
+    // Certificate verification.
 
     @Test(arguments: EngineBench.engines, Impostor.allCases)
     func impostorIsRefusedAndTheNextOneServes(engine: EngineChoice, impostor: Impostor) throws {
@@ -212,7 +213,7 @@ import Testing
         #expect(try gateway.connect().get().text == "any")
     }
 
-    /// Without a name a backend's address is what its certificate has to have.
+    /// Without a server name, the certificate must contain the backend's IP address.
     @Test func addressIsVerifiedWhereThereIsNoName() throws {
         let secrets = try TestSecrets([Self.name])
         let backend = try TestBackend(named: "one", secured: try secrets.server())
@@ -227,7 +228,7 @@ import Testing
         #expect(said.contains("not for its address, but for api.test; set tls.serverName"), "\(said)")
     }
 
-    /// Files that can not be used never mean that a backend is reached without TLS.
+    /// Unusable certificate files must never cause a fallback to plain text.
     @Test func withoutUsableFilesNothingIsSent() throws {
         let backend = try TestBackend(named: "plain")
         let settings = TLSClientSettings(authority: "/nowhere/ca.crt")

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Bodies on their way, in both directions and at every speed.
+/// Forwarding of request and response bodies, including backpressure.
 @Suite struct BodyFlowTests {
     private static func chunked(_ bytes: [UInt8], size: Int) -> [UInt8] {
         var result: [UInt8] = []
@@ -16,7 +16,7 @@ import Testing
         return result + Array("0\r\n\r\n".utf8)
     }
 
-    /// Sends back what it gets, framed as `framing` says.
+    /// Echoes each request body, in chunks of `chunkSize` or, if that is nil, with a Content-Length.
     private static func echo(chunkSize: Int?) throws -> TestBackend {
         try TestBackend { wire, _ in
             while true {
@@ -74,7 +74,7 @@ import Testing
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect(receiveBuffer: 16 << 10)
         try client.send(Wire.get)
-        // What the gateway has taken from the backend settles far below the whole.
+        // The number of forwarded bytes levels off far below the size of the body.
         var taken = UInt64.max
         #expect(
             gateway.wait {
@@ -86,7 +86,7 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    /// The backend's last words reach a client that reads late, and then their missing rest is noticed.
+    /// A client that reads late gets what the backend sent before the reset, and then sees that the body is truncated.
     @Test func backendThatResetsBehindASlowReaderEndsTheResponse() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
@@ -96,7 +96,7 @@ import Testing
             while sent < body.count {
                 let count = wire.sendSome(Array(body[sent...]))
                 sent += count
-                // The client does not read, so that in the end nothing goes on.
+                // The client does not read, so the transfer eventually stalls.
                 if count == 0, backend.waitForGo() { break }
             }
             wire.resetOnClose()
@@ -111,7 +111,7 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
     }
 
-    /// The time for its body runs beside the time for its reading, not in its place.
+    /// The request body timeout runs alongside the write timeout and does not replace it.
     @Test func clientThatSendsAndDoesNotReadIsGivenUp() throws {
         let backend = try TestBackend { wire, _ in
             _ = try wire.message(hasBody: false)
@@ -163,7 +163,7 @@ import Testing
         var sent = 0
         let block = [UInt8](repeating: 1, count: 1 << 16)
         var last = UInt64.max
-        // Goes on until neither the kernel nor the gateway takes more.
+        // Keep sending until neither the kernel nor the gateway accepts more.
         #expect(
             gateway.wait {
                 sent += client.sendSome(Array(block.prefix(total - sent)))
@@ -197,7 +197,7 @@ import Testing
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
-    /// While nothing was sent to the client, it can still be told.
+    /// As long as nothing has been sent to the client, the gateway can still respond with an error.
     @Test func faultyChunkThatComesWithTheHeadIs502() throws {
         let log = try TestLog(.json)
         let backend = try TestBackend(answering: { _ in

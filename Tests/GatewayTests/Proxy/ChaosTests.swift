@@ -4,8 +4,8 @@ import Posix
 import Synchronization
 import Testing
 
-/// Clients and backends that misbehave at random, all at once, against two workers. Whatever they do, no worker may
-/// trap, well-behaved requests are answered rightly, and in the end nothing is left over.
+/// Runs randomly misbehaving clients and backends concurrently against two workers. No worker may trap, well-behaved
+/// requests must get correct responses, and no connection or request may leak.
 @Suite struct ChaosTests {
     private static let requests = 400
 

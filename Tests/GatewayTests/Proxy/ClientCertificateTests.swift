@@ -3,7 +3,7 @@ import Synchronization
 import TLS
 import Testing
 
-/// Whom a listener believes, by a certificate or by a session from before.
+/// Client authentication on a listener, by certificate or by resumed session.
 @Suite struct ClientCertificateTests {
     private typealias Mode = TLSServerSettings.ClientCertificates.Mode
 
@@ -19,7 +19,7 @@ import Testing
         return try secrets.server(of: name) { $0.clientCertificates = .init(authority: authority, mode: mode) }
     }
 
-    /// A session with one listener, offered to another.
+    /// Establishes a session with one listener and offers it to another.
     private func offer(_ client: TLSClient, from one: TLSServer, to other: TLSServer) throws -> MemoryHandshake {
         let first = try MemoryHandshake(client, one)
         #expect(first.fault == nil && !first.isResumed, "\(first.explanation)")
@@ -31,7 +31,7 @@ import Testing
         let anonymous = try secrets.client()
         let open = try server("customers-of-the-shop-in-town", .optional)
         #expect(try offer(anonymous, from: open, to: server("customers-of-the-shop-in-town", .optional)).isResumed)
-        // Their names begin alike, and the authority is the same.
+        // The two listener names share a long prefix, and the CA is the same.
         let elsewhere = try offer(anonymous, from: open, to: server("customers-of-the-shop-abroad", .required))
         #expect(!elsewhere.isResumed && elsewhere.fault == .clientCertificate)
         #expect(elsewhere.explanation == "it sent no certificate")
@@ -69,7 +69,7 @@ import Testing
         let resumed = try shakeHands(at: end - 4 * day - 1, early)
         #expect(resumed.isResumed && resumed.subject == "CN=test node 1")
         #expect(try !shakeHands(at: end - 4 * day, early).isResumed)
-        // To resume does not make it last longer.
+        // Resuming a session does not extend its lifetime.
         #expect(try !shakeHands(at: end - 4 * day, resumed.session).isResumed)
         let late = try #require(try shakeHands(at: end - 100, nil).session)
         #expect(try shakeHands(at: end - 1, late).isResumed)
@@ -107,7 +107,7 @@ import Testing
         #expect(eve.fault == .clientCertificate && eve.explanation.hasPrefix("its certificate is refused: "))
     }
 
-    /// A backend's certificate is of an authority that has no certificate of its own in the file.
+    /// The backend's certificate comes from an intermediate CA whose root is not in the CA file.
     @Test func intermediateAuthorityOfBackendsIsBelievedAlone() throws {
         let root = ForeignCertificate([("CN", "root")], isAuthority: true)
         let issuing = ForeignCertificate([("CN", "issuing")], issuer: root, isAuthority: true)

@@ -2,13 +2,13 @@ import Gateway
 import Posix
 import Testing
 
-/// Clients that give up before they have their answer, through a real worker on each engine.
+/// Clients that disconnect before they receive their response, tested through a real worker on each engine.
 @Suite struct ClientGoneTests {
     private static func options(_ engine: EngineChoice) -> ProxyOptions {
         ProxyOptions(limits: TestGateway.limits, engine: engine)
     }
 
-    /// Says nothing until the gateway ends the connection, and then lets the test go on.
+    /// A backend that sends only `first`, waits for the gateway to close the connection, and then unblocks the test.
     private static func silentBackend(first: String = "") throws -> TestBackend {
         try TestBackend { wire, backend in
             backend.record(try wire.message())
@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    /// What a client may have sent before it goes.
+    /// The data that a client sends before it disconnects.
     enum Request: String, CaseIterable {
         case plain, secondBehindIt, manyBehindIt, withLongBody
 

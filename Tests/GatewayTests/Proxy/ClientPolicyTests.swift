@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Limits and trust that the configuration gives, through a real worker.
+/// Configured client limits and trusted proxies, tested through a real worker.
 @Suite struct ClientPolicyTests {
     private static let loopback = IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!
 
@@ -13,7 +13,8 @@ import Testing
         func status(_ path: String, _ fields: String) throws -> Int {
             try gateway.connect().get(path, fields: fields).status
         }
-        // A request line is 15 bytes longer than its path, and a head of these has 29 bytes beside path and fields.
+        // The request line is 15 bytes longer than its path. These heads have 29 bytes besides the path and the extra
+        // fields.
         #expect(try status("/" + String(repeating: "a", count: 240), "") == 200)
         #expect(try status("/" + String(repeating: "a", count: 241), "") == 414)
         #expect(try status("/", String(repeating: "A: b\r\n", count: 15)) == 200)

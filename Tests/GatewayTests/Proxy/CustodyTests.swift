@@ -5,7 +5,8 @@ import Posix
 import Testing
 import VirtualIP
 
-/// A worker gives connections at rest into custody; the keeper stands in this process for the guard's.
+/// A worker puts idle connections into the descriptor store. The guard's side of the store runs inside the test
+/// process.
 @Suite struct CustodyTests {
     private let custody: Custody
     private let keeper: CustodyKeeper
@@ -29,7 +30,7 @@ import VirtualIP
 
     private var places: [Int] { (0..<TestGateway.limits.clients).filter { custody.table.generation($0) != 0 } }
 
-    /// In custody, with what the kernel says now.
+    /// Returns whether a connection is stored as idle with this number of consumed bytes.
     private func isAtRest(_ consumed: Int) -> Bool { places.contains { custody.table.consumed($0) == consumed } }
 
     @Test func aConnectionAtRestGoesIntoCustodyWithWhatWasTakenOfIt() throws {
@@ -44,7 +45,7 @@ import VirtualIP
         #expect(try client.get().text == "one", "the gateway has it still")
     }
 
-    /// A part of a head is in nobody's hands but the killed gateway's.
+    /// Only the killed gateway had the partial head, so the connection cannot continue.
     @Test func oneOfWhichMoreWasTakenIsReset() throws {
         let client = try gateway.connect()
         #expect(try client.get().text == "one")
@@ -62,7 +63,7 @@ import VirtualIP
         #expect(throws: Wire.Failure.self) { try client.message() }
     }
 
-    /// The keeper has a descriptor of it, and its client is told nevertheless.
+    /// The client must see the close even though the guard still holds a descriptor for the socket.
     @Test(arguments: [true, false])
     func itsEndIsSent(afterAnAnswer: Bool) throws {
         let client = try gateway.connect()
@@ -79,7 +80,6 @@ import VirtualIP
         #expect(keeper.sortOut(custody.addresses).atRest == [])
     }
 
-    /// Another guard is given all of them again.
     @Test func anotherGuardGetsThem() throws {
         let client = try gateway.connect()
         #expect(gateway.wait { isAtRest(0) })

@@ -4,7 +4,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// Open plain connections that leave their worker between two requests, and go on in another.
+/// Plain-text connections that leave their worker between two requests and continue in another worker.
 @Suite struct DepartureTests {
     @Test func anIdleConnectionGoesOnWithTheHeadThatHadBegun() throws {
         let backend = try TestBackend(named: "one")

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Whose time runs while a client waits to be asked for its body.
+/// Which timeout applies while a client waits for 100 Continue.
 @Suite struct ExpectationFlowTests {
     private static let request =
         "POST / HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"

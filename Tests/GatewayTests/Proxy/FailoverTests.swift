@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// What clients see when backends fail.
+/// The behaviour that clients see when backends fail.
 @Suite struct FailoverTests {
     private static let ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
@@ -14,7 +14,7 @@ import Testing
         let gateway = try TestGateway([dead.address, alive.address])
         let client = try gateway.connect()
         for _ in 0..<10 { #expect(try client.get().text == "alive") }
-        // The first refusal ejects the backend, so the others do not even try it.
+        // The first refused connect ejects the backend, so later requests do not try it.
         #expect(gateway.pool.statistics.retries == 1)
         #expect(gateway.avoidance(dead.address) == .suspected(.connectRefused))
         #expect(gateway.wait { gateway.activeRequests(dead.address) == 0 })
@@ -40,7 +40,7 @@ import Testing
         #expect(response.status == 502)
         #expect(response.text.contains("upstream main"))
         #expect(alive.requests.isEmpty)
-        // The client's connection is not to blame.
+        // The client's connection remains usable.
         #expect(try client.get().text == "alive")
     }
 
@@ -57,7 +57,7 @@ import Testing
 
     @Test func pooledConnectionThatDiedCostsNothing() throws {
         let backend = try TestBackend { wire, backend in
-            // One request a connection, closed without saying so.
+            // The backend serves one request per connection and closes without announcing it.
             backend.record(try wire.message())
             try wire.send(FailoverTests.ok)
         }
@@ -159,7 +159,7 @@ import Testing
     }
 
     @Test func backendThatDoesNotAcceptInTimeIs504() throws {
-        // A listener whose queue is full lets further handshakes hang.
+        // A listener with a full backlog leaves further TCP handshakes hanging.
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!, backlog: 0)
         let address = Socket.localAddress(of: listener.raw)!
         let fillers = try (0..<4).map { _ in try Socket.startConnecting(to: address).take() }

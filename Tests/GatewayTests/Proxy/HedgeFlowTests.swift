@@ -3,9 +3,9 @@ import Glibc
 import Posix
 import Testing
 
-/// Requests that two backends get, through a real worker. The first step of round robin goes to the first backend.
+/// Hedged requests through a real worker. Round robin starts with the first backend.
 @Suite struct HedgeFlowTests {
-    /// Answers with `answer` when the test lets it; nil: closes the connection instead.
+    /// A backend that sends `response` once the test releases it, or closes the connection if `response` is nil.
     private func waiting(_ answer: String?) throws -> TestBackend {
         try TestBackend { wire, backend in
             while true {

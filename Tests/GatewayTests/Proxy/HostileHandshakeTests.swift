@@ -6,8 +6,8 @@ import Posix
 import TLS
 import Testing
 
-/// What a listener with TLS makes of bytes that are not as they should be: each connection ends, each is counted once,
-/// nothing is left over, and the next client is served.
+/// Sends malformed bytes to a TLS listener. Each connection must be closed and counted once, nothing may leak, and the
+/// next client must be served.
 @Suite struct HostileHandshakeTests {
     private func gateway(_ secrets: TestSecrets, _ engine: EngineChoice, _ backend: TestBackend) throws -> TestGateway {
         var options = ProxyOptions(limits: TestGateway.limits)
@@ -16,7 +16,7 @@ import Testing
             TestGateway.configuration([backend.address]), options: options, secrets: secrets)
     }
 
-    /// The first flight of a client.
+    /// Returns the first flight of a TLS client.
     private func greeting(_ secrets: TestSecrets) throws -> [UInt8] {
         var bytes: [UInt8] = []
         let end = try SecureEnd(secrets.client("test"))
@@ -47,7 +47,7 @@ import Testing
         #expect(try gateway.connect().get().text == "one")
     }
 
-    /// One to three changes, never none and never to nothing.
+    /// Applies one to three random mutations. The result is never empty.
     private static func damage(_ greeting: [UInt8], _ random: inout RandomSource) -> [UInt8] {
         var bytes = greeting
         for _ in 0...random.below(3) {
@@ -57,7 +57,7 @@ import Testing
             case 1: bytes.removeSubrange(max(1, place)...)
             case 2: bytes.insert(contentsOf: bytes[place...].prefix(40), at: place)
             case 3: bytes = Array("GET / HTTP/1.1\r\nHost: test\r\n\r\n".utf8)
-            // A record longer than any may be (RFC 8446, section 5.1).
+            // The record exceeds the maximum length (RFC 8446, section 5.1).
             case 4: bytes = [22, 3, 1, 0xff, 0xff] + [UInt8](repeating: UInt8(random.below(256)), count: 20_000)
             case _: bytes.append(contentsOf: (0..<random.below(300)).map { _ in UInt8(random.below(256)) })
             }
@@ -65,7 +65,7 @@ import Testing
         return bytes
     }
 
-    /// After the handshake a record that can not be decrypted ends the connection, and nothing of it is served.
+    /// After the handshake, a record that cannot be decrypted closes the connection, and its content is not served.
     @Test(arguments: EngineBench.engines, [UInt64(1), 2, 3])
     func damagedRecordsEndTheConnection(engine: EngineChoice, seed: UInt64) throws {
         let secrets = try TestSecrets()
@@ -78,7 +78,7 @@ import Testing
             try wire.secure(end)
             #expect(try wire.get().text == "one")
             var record = try end.encrypt(Array("GET /damaged HTTP/1.1\r\nHost: test\r\n\r\n".utf8))
-            // Behind the header of five bytes, so that the record stays one.
+            // Flip a bit after the five-byte header, so that the record's framing stays valid.
             record[5 + Int(random.below(UInt32(record.count - 5)))] ^= 1 << UInt8(random.below(8))
             try wire.sendRaw(record)
             #expect((try? wire.message()) == nil)
@@ -88,7 +88,7 @@ import Testing
         #expect(backend.requests.allSatisfy { $0.startLine.hasPrefix("GET / ") })
     }
 
-    /// A client of TLS 1.2 that wants to shake hands again is refused (CVE-2009-3555, and the work that it costs).
+    /// A TLS 1.2 client may not renegotiate, because of CVE-2009-3555 and the CPU cost.
     @Test(arguments: EngineBench.engines)
     func renegotiationIsRefused(engine: EngineChoice) throws {
         let secrets = try TestSecrets()
@@ -108,7 +108,7 @@ import Testing
         try #require(SSL_connect(ssl) == 1)
         #expect(SSL_version(ssl) == TLS1_2_VERSION)
         #expect(SSL_renegotiate(ssl) == 1)
-        // The greeting is sent, and the answer to it is an alert.
+        // The client sends a new ClientHello, and the server responds with an alert.
         var byte: UInt8 = 0
         _ = SSL_do_handshake(ssl)
         #expect(SSL_read(ssl, &byte, 1) <= 0)

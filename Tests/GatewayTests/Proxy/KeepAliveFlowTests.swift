@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Which connections to backends are used again, and for how long they are kept.
+/// Which backend connections are reused, and how long they stay in the pool.
 @Suite struct KeepAliveFlowTests {
     private static func backend(_ fields: String) throws -> TestBackend {
         try TestBackend { wire, backend in
@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    /// Each of them would be kept for thirty seconds.
+    /// Without the Keep-Alive header, the connection would stay in the pool for thirty seconds.
     @Test(arguments: ["timeout=1", "max=100, timeout=1", "Timeout=1,max=5"])
     func theBackendsTimeCounts(value: String) throws {
         let backend = try Self.backend("Keep-Alive: \(value)\r\n")
@@ -40,7 +40,7 @@ import Testing
         #expect(backend.connectionCount == 1)
     }
 
-    /// The rest of what a backend says may still be on its way.
+    /// A body that the backend sends by mistake may still be in flight.
     @Test func afterAnAnswerWithoutABodyAConnectionRests() throws {
         let backend = try TestBackend { wire, backend in
             while true {
@@ -58,7 +58,7 @@ import Testing
         #expect(backend.connectionCount == 2, "the first one rests, the second one is used again")
     }
 
-    /// A backend that goes on after the end of its answer, in a packet of its own.
+    /// The backend sends extra bytes after the end of its response, in a separate packet.
     @Test(arguments: EngineBench.engines) func whoSaysTooMuchGetsOneRequestAConnection(engine: EngineChoice) throws {
         let backend = try TestBackend { wire, backend in
             while true {
@@ -80,7 +80,7 @@ import Testing
         #expect(backend.connectionCount == 4)
     }
 
-    /// The surplus comes when the connection has its next request already.
+    /// The surplus bytes arrive after the next request has already been sent on the connection.
     @Test(arguments: EngineBench.engines) func whatCanNotBeReadIsNobodysAnswer(engine: EngineChoice) throws {
         let backend = try TestBackend { wire, backend in
             while true {

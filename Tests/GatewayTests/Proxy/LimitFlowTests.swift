@@ -4,7 +4,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// Upstreams that take only so many requests at a time.
+/// Upstreams with a limit on concurrent requests.
 @Suite struct LimitFlowTests {
     private static let ok = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
@@ -14,7 +14,7 @@ import Testing
         return try TestGateway(configuration, options: ProxyOptions(workers: workers, limits: TestGateway.limits))
     }
 
-    /// Answers when the test lets it.
+    /// A backend that responds once the test releases it.
     private func waitingBackend() throws -> TestBackend {
         try TestBackend { wire, backend in
             while true {
@@ -124,7 +124,7 @@ import Testing
     }
 }
 
-/// How many requests are at the backends at a time.
+/// Tracks the peak number of concurrent requests at the backends.
 final class Meter: Sendable {
     private let state = Mutex((now: 0, most: 0, answers: 0))
 

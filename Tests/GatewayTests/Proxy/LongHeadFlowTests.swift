@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Heads beyond what is allowed by default, in both directions.
+/// Request and response heads that are larger than the default limit.
 @Suite struct LongHeadFlowTests {
     private static let ticket = String(repeating: "x", count: 64_000)
 
@@ -11,7 +11,7 @@ import Testing
         return ClientPolicy(limits: ClientLimits(head: limits, responseHead: limits))
     }
 
-    /// Answers with the fields that it got, and the body.
+    /// Echoes the request's `X-` fields and its body.
     private static func echo() throws -> TestBackend {
         try TestBackend(answering: { request in
             let fields = request.fields.filter { $0.hasPrefix("X-") && !$0.hasPrefix("X-Forwarded") }
@@ -36,7 +36,7 @@ import Testing
         #expect(backend.connectionCount == 1)
     }
 
-    /// TLS hands on whole records. Two of these fit into what an engine holds, and the third one ends the head.
+    /// TLS delivers whole records. The first two records fit in the engine's buffer, and the third completes the head.
     @Test func theLastRecordMayEndAHeadThatWasNeverCollected() throws {
         let backend = try Self.echo()
         let gateway = try TestGateway(

@@ -6,7 +6,7 @@ import VirtualIP
 
 private let address = IPAddress("127.0.0.100")!
 
-/// Stands for the worker pool: remembers what is open.
+/// A stand-in for the worker pool that records which listeners are open.
 private final class Pool {
     var open: [ListenerID: SocketAddress] = [:]
     var taken: Set<UInt16> = []

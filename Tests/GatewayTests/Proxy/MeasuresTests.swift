@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// What the workers count for each upstream.
+/// The statistics that workers record for each upstream.
 @Suite struct MeasuresTests {
     @Test func everyRequestIsCountedOnceWithItsStatusBytesAndDuration() throws {
         let backend = try TestBackend { wire, backend in
@@ -37,7 +37,7 @@ import Testing
         #expect(gateway.wait { gateway.measures.responseCount == 1 })
         #expect(gateway.measures.retries == 1)
         #expect(gateway.measures.responses == [0, 0, 0, 0, 1])
-        // What the gateway answers at once would make the backends look quick.
+        // Immediate local responses have no duration, because they would make the backends look fast.
         #expect(gateway.measures.durations.total == 0)
     }
 
@@ -66,7 +66,7 @@ import Testing
         #expect(gateway.measures.durations.total == 0)
     }
 
-    /// A table that names the upstream again goes on with its counts.
+    /// A new routing table with an upstream of the same name continues its counters.
     @Test func countsOutliveAConfiguration() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway([backend.address])

@@ -4,9 +4,9 @@ import Ports
 import Posix
 import Testing
 
-/// What clients see of a service none of whose backends can be reached, through a real worker.
+/// The behaviour that clients see when no backend of an upstream is reachable, tested through a real worker.
 @Suite struct OutageFlowTests {
-    /// Requests wait for as long as the test may last.
+    /// Requests wait for a backend for longer than the test can run.
     private func configuration(
         _ backends: [SocketAddress], retries: Int = 2, limits: LoadLimits = .standard
     ) -> GatewayConfiguration {
@@ -25,7 +25,7 @@ import Testing
         let gateway = try TestGateway(configuration)
         let clients = try (0..<20).map { _ in try gateway.connect() }
         for client in clients { try client.send(request) }
-        // The first may be trying at the moment.
+        // The first request may be attempting a connect at this moment.
         #expect(gateway.wait { gateway.measures.waiting >= clients.count - 1 })
         let queue = gateway.registry.queue(of: configuration.upstreams[0])
         #expect(queue?.upstream == "main" && queue?.isUpstreamFull == false)
@@ -72,7 +72,7 @@ import Testing
         #expect(backend.requests.count == 6)
     }
 
-    /// None of them is known to be down, so that one request meets them all.
+    /// No backend is known to be down yet, so a single request tries all of them.
     @Test func aRequestOutlivesMoreDeadBackendsThanItRemembers() throws {
         let places = (0..<40).map { _ in freeAddress() }
         let gateway = try TestGateway(configuration(places))
@@ -129,7 +129,7 @@ import Testing
         #expect(try client.message().text == "new")
     }
 
-    /// The only backend has registered itself, and its successor does.
+    /// This happens when the only self-registered backend leaves before its successor registers.
     @Test func whoFindsNoBackendAtAllWaitsForTheNext() throws {
         let (old, new) = (try TestBackend(named: "old"), try TestBackend(named: "new"))
         let gateway = try TestGateway(configuration([old.address]))

@@ -6,7 +6,7 @@ import Testing
 
 private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
 
-/// Every kind of TLS connection agrees on X25519MLKEM768.
+/// Every kind of TLS connection negotiates X25519MLKEM768.
 @Suite(.enabled(if: libraryHasMLKEM, "needs OpenSSL 3.5 or newer")) struct PostQuantumTests {
     /// The start of a ServerHello's key_share extension: type 51, length 1124, group 0x11ec (RFC 8446, section 4.2.8).
     private static let serverShare: [UInt8] = [0x00, 0x33, 0x04, 0x64, 0x11, 0xec]

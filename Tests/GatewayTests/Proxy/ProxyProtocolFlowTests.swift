@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// Connections that begin with a PROXY header, through a real worker: from proxies, and to backends.
+/// The PROXY protocol through a real worker, both from downstream proxies and to backends.
 @Suite struct ProxyProtocolFlowTests {
     private static let loopback = IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!
     private static let elsewhere = IPNetwork(IPAddress("10.0.0.0")!, prefixLength: 8)!
@@ -13,7 +13,7 @@ import Testing
             0x21, 0x11, 0, 12, 192, 0, 2, 8, 203, 0, 113, 1, 1, 2, 3, 4,
         ]
 
-    /// In front of `backends`, for connections that proxies of `proxies` introduce.
+    /// Returns a gateway whose listener expects a PROXY header and accepts it only from the network `proxies`.
     private func gateway(
         _ configuration: GatewayConfiguration, proxies: IPNetwork = loopback,
         options: ProxyOptions = ProxyOptions(limits: TestGateway.limits)
@@ -22,7 +22,7 @@ import Testing
         var plan = ListenerSettingsPlan()
         plan.set(ListenerSettings(server: try gateway.secrets?.server(), proxies: [proxies]), port: 0)
         gateway.pool.setSettings(plan)
-        // Settings hold for connections that are made after them; the workers have seen them when they refuse this one.
+        // Settings apply only to later connections. Once the workers reject this probe, they have the new settings.
         #expect(
             gateway.wait {
                 let probe = try? Wire(to: gateway.address)
@@ -145,9 +145,9 @@ import Testing
         #expect(throws: Wire.Failure.self) { try silent.message() }
     }
 
-    // To backends.
+    // PROXY headers sent to backends.
 
-    /// Reads the header that each connection begins with, and answers with it.
+    /// A backend that reads the PROXY header of each connection and returns it as the response body.
     private static func introduced() throws -> TestBackend {
         try TestBackend { wire, backend in
             let header = try wire.bytes(through: "\r\n")

@@ -5,7 +5,7 @@ import Synchronization
 import TLS
 import Testing
 
-/// A hundred configurations in a row while clients ask.
+/// Applies a hundred configurations in a row under client load.
 @Suite struct ReloadTests {
     private static let reloads = 100
 
@@ -19,7 +19,8 @@ import Testing
             try Thread(name: "client") { load.run(keepsConnection: number % 2 == 0) }
         }
         for number in 1...ReloadTests.reloads {
-            // Other backends, limits and trust each time; now and then one backend is down.
+            // Each configuration has different backends, limits and trusted proxies. In every fifth, one backend is
+            // down.
             var configuration = TestGateway.configuration([addresses[number % 4], addresses[(number + 1) % 4]])
             configuration.clients.limits.head.fields = 16 + number
             configuration.clients.trustedProxies =
@@ -33,13 +34,13 @@ import Testing
         #expect(load.failure == nil)
         #expect(load.answered >= ReloadTests.reloads * 4)
         #expect(gateway.pool.statistics.connectionsRefused == 0)
-        // Nothing is held for the old ones.
+        // The old routing tables have all been released.
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })
         withExtendedLifetime(backends) {}
     }
 
-    /// Two hundred renewals while clients connect and ask: each handshake and request succeeds.
+    /// Renews the certificate two hundred times under client load. Every handshake and request must succeed.
     @Test func noHandshakeFailsWhileCertificatesAreRenewed() throws {
         let secrets = try TestSecrets()
         let backend = try TestBackend(named: "one")
@@ -66,7 +67,7 @@ import Testing
         withExtendedLifetime(backend) {}
     }
 
-    /// Who is kept alive learns from a response that the end is near, and is not cut off.
+    /// A keep-alive client with a request in flight gets `Connection: close` in its response and is not cut off.
     @Test func keptClientsAreToldThatADrainingWorkerCloses() throws {
         let backend = try TestBackend { wire, backend in
             while true {
@@ -85,7 +86,7 @@ import Testing
         try busy.send("GET /last HTTP/1.1\r\nHost: test\r\n\r\n")
         #expect(gateway.wait { backend.requests.count == 3 })
         gateway.pool.removeListener(gateway.listener)
-        // Once the idle one is closed, the worker knows.
+        // The close of the idle connection shows that the worker has started draining.
         #expect(try idle.rest().isEmpty)
         backend.go()
         let last = try busy.message()
@@ -95,7 +96,7 @@ import Testing
     }
 }
 
-/// Clients that ask until they are stopped or one of them gets anything but 200.
+/// Sends requests until it is stopped or a client gets anything other than status 200.
 private final class ReloadLoad: Sendable {
     private struct State {
         var answered = 0
@@ -104,7 +105,7 @@ private final class ReloadLoad: Sendable {
     }
 
     private let address: SocketAddress
-    /// Nil: plain connections.
+    /// Nil for plain-text connections.
     private let client: TLSClient?
     private let state = Mutex(State())
 

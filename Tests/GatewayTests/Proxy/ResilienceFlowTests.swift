@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// What clients and backends see of retries, time limits and ejections.
+/// Retries, timeouts and ejections, as clients and backends see them.
 @Suite struct ResilienceFlowTests {
     private static let failure = "HTTP/1.1 503 Service Unavailable\r\nContent-Length: 4\r\n\r\nsick"
 
@@ -150,7 +150,7 @@ import Testing
         let timeouts = UpstreamTimeouts(
             connect: .seconds(1), response: .seconds(60), idle: .seconds(60), total: .milliseconds(200))
         let gateway = try gateway([dripping], timeouts: timeouts)
-        // A backend that has not begun by then makes it a 504.
+        // If the backend has not started its response by the timeout, the result is a 504, so try again.
         try gateway.keepAsking {
             let client = try gateway.connect()
             guard let response = try? client.get() else { return true }

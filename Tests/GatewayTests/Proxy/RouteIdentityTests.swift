@@ -2,11 +2,11 @@ import Gateway
 import Posix
 import Testing
 
-/// What is asked for is one thing for the gateway and its backends, however it is written.
+/// The gateway and its backends must agree on the path and host of a request, however these are spelled.
 @Suite struct RouteIdentityTests {
     private static let host = "app.example"
 
-    /// Sends a request with this target and host to a gateway with routes for a path, one with a reserved character and a host.
+    /// Sends a request to a gateway that has routes for a plain path, a path with a reserved character, and a host.
     private func ask(_ target: String, host: String = host) throws -> (route: String, seen: Wire.Message) {
         let names = ["open", "admin", "user", "named"]
         let backends = try names.map { try TestBackend(named: $0) }

@@ -3,9 +3,9 @@ import Glibc
 import Posix
 import Testing
 
-/// Routes that do otherwise than their upstream, and what they share with it.
+/// Routes that override settings of their upstream, and the state that they still share with it.
 @Suite struct RoutePolicyFlowTests {
-    /// `/` does as the upstream, `/own` as `policy`.
+    /// The route `/` uses the upstream's settings, and `/own` overrides them with `policy`.
     private func configuration(_ backends: [TestBackend], _ policy: RoutePolicy) -> GatewayConfiguration {
         var configuration = TestGateway.configuration(backends.map(\.address))
         configuration.upstreams[0].ejection = EjectionPolicy(consecutiveFailures: 0)
@@ -13,7 +13,7 @@ import Testing
         return configuration
     }
 
-    /// Answers when the test lets it.
+    /// A backend that responds once the test releases it.
     private func waiting() throws -> TestBackend {
         try TestBackend { wire, backend in
             while true {

@@ -3,9 +3,10 @@ import Posix
 import TLS
 import Testing
 
-/// What clients see of TLS: certificates by name, refusals, redirections, and what backends are told.
+/// TLS on listeners: certificate selection by SNI, rejected handshakes, redirects, and the headers that backends
+/// receive.
 @Suite struct SecureFlowTests {
-    /// A gateway with one backend and these settings.
+    /// Returns a gateway with one backend and the TLS settings as modified by `change`.
     private func gateway(
         _ secrets: TestSecrets, _ engine: EngineChoice, backend: TestBackend,
         _ change: (inout TLSServerSettings) -> Void = { _ in }
@@ -29,7 +30,7 @@ import Testing
     private func fault(_ gateway: TestGateway, _ client: TLSClient) -> HandshakeFault? {
         do {
             let wire = try wire(gateway, client)
-            // In TLS 1.3 a client is done before the server has looked at its certificate.
+            // In TLS 1.3 the client completes its handshake before the server has verified the client certificate.
             _ = try wire.get()
             return nil
         } catch SecureEnd.Failure.handshake(let fault) { return fault } catch { return .alert }
@@ -45,7 +46,7 @@ import Testing
         for name in ["first.test", "second.test", "SECOND.test", "a.wild.test"] {
             #expect(try wire(gateway, secrets.client(name)).get().text == "one", "\(name)")
         }
-        // The first certificate is shown, and is not the one that these clients want.
+        // The listener falls back to its first certificate, which does not match these names.
         for name in ["other.test", "a.b.wild.test", "wild.test"] {
             #expect(fault(gateway, try secrets.client(name)) == .clientCertificate, "\(name)")
         }
@@ -128,7 +129,8 @@ import Testing
         let plain = try Wire(to: gateway.address).get()
         #expect(plain.status == 400)
         #expect(plain.text.contains("use https:// instead of http://"))
-        // Not a record; a record of a handshake that is none; one that is longer than may be; one that ends early.
+        // The inputs are: not a record, a handshake record with garbage, an oversized record, and (below) a truncated
+        // record.
         let broken: [[UInt8]] = [
             [0], [22, 3, 1, 0, 4, 9, 9, 9, 9], [22, 3, 1, 0xff, 0xff] + [UInt8](repeating: 1, count: 70_000),
         ]
@@ -166,7 +168,7 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
     }
 
-    /// Bytes may come one by one, and records may end anywhere.
+    /// Bytes may arrive one at a time, and record boundaries may fall anywhere.
     @Test(arguments: EngineBench.engines)
     func requestsComeInPieces(engine: EngineChoice) throws {
         let secrets = try TestSecrets()
@@ -229,7 +231,7 @@ import Testing
         #expect(try again.get().text == "one")
         #expect(second.isResumed)
         #expect(other.pool.statistics.resumedHandshakes == 1)
-        // In TLS 1.3 each connection brings another ticket.
+        // In TLS 1.3 each connection receives a new ticket.
         #expect(second.session != nil)
         one.pool.setSettings(try plan(secrets) { $0.givesTickets = false })
         #expect(
@@ -240,7 +242,7 @@ import Testing
                 return end.session == nil
             })
         one.pool.setSettings(try plan(secrets) { _ in })
-        // An older key still opens tickets; one that is gone does not.
+        // A ticket no longer resumes once its key has been removed.
         let held = TicketKey.random()
         secrets.tickets.set([held])
         let third = try SecureEnd(client, resuming: session)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Clients that come back to their backend by a cookie.
+/// Cookie-based session affinity.
 @Suite struct StickyFlowTests {
     private func configuration(_ backends: [TestBackend]) -> GatewayConfiguration {
         var configuration = TestGateway.configuration(backends.map(\.address))

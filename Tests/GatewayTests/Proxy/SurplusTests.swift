@@ -4,23 +4,23 @@ import Posix
 import Synchronization
 import Testing
 
-/// Backends that say too much, too little, or everything twice, with retries, hedging and connections that are used again.
-/// Every request has a number, and no client may ever read a byte of another one.
+/// Backends that send too much, too little or everything twice, combined with retries, hedging and connection reuse.
+/// Every request is numbered, and no client may ever read a byte of another request's response.
 @Suite struct SurplusTests {
-    /// `GWNODE_SURPLUS_REQUESTS` says how many there are.
+    /// `GWNODE_SURPLUS_REQUESTS` overrides the number of requests.
     private static let requests = getenv("GWNODE_SURPLUS_REQUESTS").flatMap { Int(String(cString: $0)) } ?? standard
     #if DEBUG
-        // The gateway is many times slower there.
+        // The gateway is many times slower in debug builds.
         private static let standard = 400
     #else
         private static let standard = 4000
     #endif
     private static let clients = 8
 
-    /// What a backend does with a request, whose path names it.
+    /// How a backend responds to a request. The request's path selects the case.
     private enum Manner: Int, CaseIterable {
         case right, chunked, twice, tooMuch, tooLittle, nothing, refused, slow
-        /// A second answer follows a body that the kernel moves.
+        /// A second response follows a body that is large enough to be spliced.
         case long
         case headWithBody, noContentWithBody, notModifiedWithAnswer
 
@@ -70,12 +70,12 @@ import Testing
         func note(_ text: String) { state.withLock { if $0.foreign.count < 10 { $0.foreign.append(text) } } }
     }
 
-    /// - Returns: whether the connection can be used again.
+    /// - Returns: Whether the connection can be reused.
     private static func ask(_ wire: Wire, _ manner: Manner, _ number: Int, _ tally: Tally) -> Bool {
         do {
             try wire.send("\(manner.method) /\(manner.rawValue)/\(number) HTTP/1.1\r\nHost: test\r\n\r\n")
             let response = try wire.message(hasBody: manner.method != "HEAD")
-            // The gateway's own answers have no number.
+            // Local responses have no request number.
             if response.status >= 500, response["X-Number"] == nil { return response["Connection"] != "close" }
             let isOwn = response["X-Number"] == "\(number)" && isPart(response.body, of: number)
             if isOwn {
@@ -117,7 +117,7 @@ import Testing
             + body(number, bytes: bytes)
     }
 
-    /// - Returns: whether the connection stays open.
+    /// - Returns: Whether the connection stays open.
     private static func answer(_ wire: Wire, _ manner: Manner, _ number: Int) throws -> Bool {
         let right = response(number)
         switch manner {

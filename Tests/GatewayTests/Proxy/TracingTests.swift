@@ -21,7 +21,7 @@ import Testing
         return configuration
     }
 
-    /// What the backend sees of a request with these fields.
+    /// Sends a request with these fields and returns the request that the backend receives.
     private func seen(_ fields: String, _ tracing: TracingPolicy, isTrusted: Bool = false) throws -> Wire.Message {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(configuration(backend, tracing, isTrusted: isTrusted))
@@ -88,7 +88,7 @@ import Testing
         #expect(try seen("Via: 1.0 other\r\n", TracingPolicy(addsVia: true)).all("Via") == ["1.0 other", "1.1 gwnode"])
     }
 
-    // Trace context. The values are those of the test suite of the W3C for section 3.2.
+    // Trace context. The values come from the W3C test suite for section 3.2.
 
     private static let trace = "12345678901234567890123456789012"
     private static let valid = "00-\(trace)-1234567890123456-01"
@@ -109,21 +109,21 @@ import Testing
     }
 
     static let invalid = [
-        // The version.
+        // Invalid version.
         "ff-\(trace)-1234567890123456-01", "cc-\(trace)-1234567890123456-01.what-the-future",
         ".0-\(trace)-1234567890123456-01", "0.-\(trace)-1234567890123456-01", "000-\(trace)-1234567890123456-01",
         "0-\(trace)-1234567890123456-01", "00-\(trace)-1234567890123456-01-what-the-future-will-be-like",
         "0C-\(trace)-1234567890123456-01",
-        // The trace.
+        // Invalid trace ID.
         "00-00000000000000000000000000000000-1234567890123456-01",
         "00-.2345678901234567890123456789012-1234567890123456-01",
         "00-1234567890123456789012345678901.-1234567890123456-01", "00-\(trace)3-1234567890123456-01",
         "00-1234567890123456789012345678901-1234567890123456-01",
         "00-ABCDEF78901234567890123456789012-1234567890123456-01",
-        // The span.
+        // Invalid span ID.
         "00-\(trace)-0000000000000000-01", "00-\(trace)-.234567890123456-01", "00-\(trace)-123456789012345.-01",
         "00-\(trace)-12345678901234567-01", "00-\(trace)-123456789012345-01", "00-\(trace)-123456789012345F-01",
-        // The flags, and the rest.
+        // Invalid flags, separators or length.
         "00-\(trace)-1234567890123456-.0", "00-\(trace)-1234567890123456-0.", "00-\(trace)-1234567890123456-001",
         "00-\(trace)-1234567890123456-1", "00-\(trace)-1234567890123456-", "00-\(trace)_1234567890123456-01", "", "00-",
         "cc-\(trace)-1234567890123456-01-\(String(repeating: "a", count: 300))",
@@ -139,7 +139,7 @@ import Testing
         expectNewTrace(made)
     }
 
-    /// The trace that began here has the number of the request.
+    /// Expects a trace that the gateway started, whose trace ID equals the request ID.
     private func expectNewTrace(_ message: Wire.Message, flags: String = "01") {
         #expect(message.all("traceparent").count == 1)
         let parts = message["traceparent"]?.split(separator: "-").map(String.init) ?? []
@@ -175,7 +175,7 @@ import Testing
         #expect(proxy["traceparent"] == TracingTests.valid && proxy["tracestate"] == "foo=1")
     }
 
-    // The log.
+    // The access log.
 
     @Test func logNamesRequestAndTrace() throws {
         let content = AccessLogContent(format: .json, fields: [.traceId, .status, .requestId])

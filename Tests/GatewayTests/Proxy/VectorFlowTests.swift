@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// The message vectors of `Tests/Corpus/http`, each through a real worker between raw sockets.
+/// Sends each message vector in `Tests/Corpus/http` through a real worker, with raw sockets on both sides.
 @Suite struct VectorFlowTests {
     @Test func requestsComeThroughOrAreRefused() throws {
         let backend = try TestBackend(answering: { request in

@@ -4,7 +4,7 @@ import Ports
 import Posix
 import Testing
 
-/// Listeners, routing tables, limits and the end of a worker pool.
+/// Listeners, routing table changes, limits and shutdown of a worker pool.
 @Suite struct WorkerPoolTests {
     @Test func removedListenerRefusesAtOnceAndItsIdleConnectionsClose() throws {
         let backend = try TestBackend(named: "one")
@@ -62,12 +62,12 @@ import Testing
         gateway.publish(TestGateway.configuration([one.address]))
         let client = try gateway.connect()
         #expect(gateway.wait { (try? client.get().text) == "one" })
-        // The request under way still uses the first table.
+        // The in-flight request still uses the first table.
         #expect(gateway.pool.oldestAdoptedGeneration == 1)
         slow.record(Wire.Message(startLine: "", fields: [], body: [], rawBody: []))
         #expect(try waiting.message().text == "slow")
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
-        // Its connection leads nowhere in the new table.
+        // The connection to the slow backend is closed, because that backend is not in the new table.
         #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 1 })
         #expect(try waiting.get().text == "one")
     }
@@ -117,7 +117,7 @@ import Testing
         gateway.pool.retire([IPAddress("192.0.2.1")!], endsIdle: true)
         #expect(try before.get()["Connection"] == nil)
         gateway.pool.retire([IPAddress("127.0.0.1")!], endsIdle: false)
-        // The command travels to the workers on its own.
+        // The command reaches the workers asynchronously.
         var answer = try before.get()
         while answer["Connection"] == nil { answer = try before.get() }
         #expect(answer["Connection"] == "close" && answer.text == "one")
@@ -163,7 +163,7 @@ import Testing
             for client in clients { #expect(try client.get().text == "one") }
             #expect(throws: (any Error).self) { try gateway.connect().get() }
             #expect(gateway.pool.statistics.connectionsRefused == 1)
-            // An optimised build may close a connection after its last use.
+            // Use the clients again, because an optimised build may close a connection right after its last use.
             for client in clients { #expect(try client.get().text == "one") }
         }
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
@@ -192,7 +192,7 @@ import Testing
         #expect(try silent.rest().isEmpty)
     }
 
-    /// The deadline is the head's, not the last byte's.
+    /// The timeout covers the whole head and does not restart with each byte.
     @Test func headThatDripsForEverIs408() throws {
         let backend = try TestBackend(named: "one")
         let timeouts = ClientTimeouts(requestHead: .milliseconds(100))
@@ -200,7 +200,7 @@ import Testing
         let client = try gateway.connect()
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nX: ")
         var drips = 0
-        // A head of 32 KB is too large: that many drips would be answered with 431.
+        // Stop before the head reaches 32 KB, which would get a 431 instead.
         while drips < 32_000, !client.hasInput(withinMilliseconds: 1) {
             try client.send("x")
             drips += 1

@@ -5,9 +5,10 @@ import Raft
 import Testing
 import VirtualIP
 
-/// What released programs wrote is read for ever, and written so until the cluster's feature level rises.
+/// Tests that data from released versions stays readable, and is written in the same format until the cluster's feature
+/// level rises.
 @Suite struct ReleasedFormatTests {
-    /// A line for each message or record: its kind and its bytes.
+    /// The samples in formats.txt, which has one line per message or record: its kind and its bytes in hexadecimal.
     private static let samples: [(kind: String, bytes: [UInt8])] = {
         let file = ReleasedFiles.path("formats.txt")
         guard let text = try? readFile(file, limit: 1 << 20) else { return [] }
@@ -21,7 +22,7 @@ import VirtualIP
         }
     }()
 
-    /// Reads bytes of a kind and writes them again.
+    /// For each kind of sample, a function that decodes the bytes and encodes them again.
     private static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
         "command": { try Command(decoding: $0).encoded() },
         "change": { try ReplicatedState.Change(decoding: $0).encoded() },
@@ -60,7 +61,7 @@ import VirtualIP
         #expect(state.cluster.level == .released)
     }
 
-    /// A whole data directory, as its node left it when it was stopped.
+    /// Uses a complete data directory, as a node left it when it was stopped.
     @Test func aReleasedLogGivesItsState() throws {
         let directory = try ReleasedFiles.unpack("cluster.tar.xz")
         defer { _ = try? ChildProcess("/bin/rm", ["-r", directory]).wait() }
@@ -81,14 +82,14 @@ import VirtualIP
     }
 }
 
-/// Of the first released program; `docs/formats.md` has its commit.
+/// Files written by the first release, whose commit is listed in `docs/formats.md`.
 enum ReleasedFiles {
     static func path(_ name: String) -> String {
         let tests = #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
         return "/\(tests)/Corpus/released/55494ed/\(name)"
     }
 
-    /// The new folder with what is in the archive.
+    /// Extracts the archive into a new temporary directory and returns its path.
     static func unpack(_ name: String) throws -> String {
         var template = Array("/tmp/gwnode-released-XXXXXX".utf8CString)
         let directory = try #require(mkdtemp(&template).map { String(cString: $0) })

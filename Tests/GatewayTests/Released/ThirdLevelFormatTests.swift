@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-/// The formats that came with 0.2.0, byte for byte.
+/// Checks the formats that version 0.2.0 introduced, byte for byte.
 @Suite struct ThirdLevelFormatTests {
     @Test func theCommandThatRaisesTheLevelAndTheStateAfterIt() throws {
         let command = Command.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Which of two attempts at a request goes on.
+/// Tests which of a request's two attempts, the primary or the hedge, continues.
 @Suite struct HedgeTests {
     private static func after(_ events: Hedge.Event...) -> Hedge {
         var hedge = Hedge()
@@ -55,7 +55,7 @@ import Testing
         #expect(racing.handle(event) == .dropSecond)
     }
 
-    /// Every order of events keeps the promises: no second attempt without an end, none that ends twice, one a request.
+    /// For any order of events, a request has at most one hedge, and that hedge ends exactly once.
     @Test(arguments: 0..<50)
     func anyOrderOfEvents(seed: UInt64) {
         var random = RandomSource(seed: seed)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Who tries while nobody gets through to any backend. The outage begins at zero.
+/// Tests which requests probe an upstream while none of its backends is reachable. The outage starts at time zero.
 @Suite struct OutageTests {
     private static func at(_ milliseconds: UInt64) -> Instant { Instant.zero + .milliseconds(milliseconds) }
 
@@ -43,7 +43,7 @@ import Testing
         #expect(called == 20)
     }
 
-    /// Its first request may be one that takes minutes.
+    /// Waiters are woken before any response arrives, because the first request on the connection may take minutes.
     @Test func aConnectionThatStandsIsFollowedByMoreAndMore() {
         var outage = Outage()
         _ = outage.look(at: .zero)
@@ -56,7 +56,8 @@ import Testing
         #expect(outage.look(at: Self.at(9_050)) == 1)
     }
 
-    /// Whoever began to wait when the outage did has a try after its time, which finds a backend that was away for so long.
+    /// A request that waits from the start of the outage sees one more probe after its timeout, which finds a backend
+    /// that was down for exactly that long.
     @Test func nobodyGivesUpBeforeTheTryAfterItsTime() {
         var outage = Outage()
         let end = Outage.end(of: .seconds(1), from: .zero)

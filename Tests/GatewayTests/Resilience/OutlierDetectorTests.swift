@@ -36,7 +36,7 @@ import Testing
             now = end
         }
         #expect(lengths == [10, 20, 30, 35, 35])
-        // Each ten seconds of service take one back.
+        // Every ten seconds without an ejection shorten the next ejection by one step.
         #expect(fail(&detector, 1, 5, at: now + 40)?.until == at(now + 40 + 20))
     }
 
@@ -60,7 +60,7 @@ import Testing
         #expect(detector.isComparisonDue(at: at(0)))
         #expect(detector.compare(tallies([50, 0, 0], requests: 100), policy, at: at(0)).isEmpty, "no interval yet")
         #expect(!detector.isComparisonDue(at: at(9)))
-        // Of a hundred further requests 5, 40 and 9 failed: 40 is more than 7 and 30, but the others are well.
+        // Of the next 100 requests each, 5, 40 and 9 fail. Only 40% exceeds the others' 7% by more than 30 points.
         let ejections = detector.compare(tallies([55, 40, 9], requests: 200), policy, at: at(10))
         #expect(ejections.map(\.backend) == [1])
         #expect(ejections.first?.cause == .excess(percent: 40, others: 7, requests: 100))
@@ -77,12 +77,13 @@ import Testing
         #expect(compare([(0, 0), (0, 0)], 0).isEmpty)
         #expect(compare([(100, 90), (100, 80)], 10).isEmpty)
         #expect(compare([(119, 109), (300, 80)], 20).isEmpty, "19 requests")
-        // Nobody asked for an hour: it begins anew.
+        // After an hour without a comparison, the interval restarts.
         #expect(compare([(1_000, 900), (9_000, 80)], 3_600).isEmpty)
         #expect(compare([(1_020, 920), (9_100, 80)], 3_610).map(\.backend) == [0])
     }
 
-    /// However backends fail: never too many are ejected, none for longer than the maximum, and all come back.
+    /// For any pattern of failures, the number and the duration of ejections stay within their limits, and all backends
+    /// return.
     @Test(arguments: (1...20).map { UInt64($0) * 15_485_863 })
     func everyWalkKeepsToTheLimits(seed: UInt64) throws {
         var random = RandomSource(seed: seed)

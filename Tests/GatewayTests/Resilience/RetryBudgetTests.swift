@@ -29,7 +29,8 @@ import Testing
         #expect(taken(requests: 200, at: 2) == 10)
         #expect(taken(requests: 200, at: 6_000) == 0)
         #expect(taken(requests: 300, at: 7_000) == 6, "the half before counts")
-        // Two halves later no retry of that time counts, and its requests only as if they had come evenly.
+        // Two half-windows later the earlier retries no longer count, and the earlier requests count as if they were
+        // spread evenly.
         #expect(taken(requests: 300, at: 17_000) == 4)
         #expect(taken(requests: 300, at: 28_000) == 0)
     }
@@ -37,12 +38,12 @@ import Testing
     @Test func requestsOfALongQuietTimeCountAsIfTheyHadComeEvenly() {
         var budget = RetryBudget(at: .zero)
         let settings = RetryBudget.Settings(percent: 10, minimumPerSecond: 0)
-        // 36,000 in an hour are 50 in five seconds.
+        // 36,000 requests per hour are 50 per five seconds.
         let taken = (0..<100).count { _ in budget.take(settings, requests: 36_000, at: instant(3_600_000)) }
         #expect(taken == 5)
     }
 
-    /// Whatever comes and fails, in every run of the whole storm no more than the share is repeated.
+    /// For any pattern of requests and failures, the retries over the whole run stay within the configured percentage.
     @Test(arguments: (1...20).map { UInt64($0) * 7_919 })
     func aStormStaysWithinItsShare(seed: UInt64) {
         var random = RandomSource(seed: seed)

@@ -49,7 +49,7 @@ import Testing
         #expect(find(field) == nil)
     }
 
-    /// Any bytes: nothing is found but what stands there whole.
+    /// Random bytes never trap the parser, and a complete cookie between them is always found.
     @Test(arguments: (1...20).map { UInt64($0) * 32_452_843 })
     func anyBytesAreRead(seed: UInt64) {
         var random = RandomSource(seed: seed)

@@ -11,7 +11,7 @@ import Testing
         #expect(none == nil)
     }
 
-    /// Against a plain array: first come, first called, whoever left or went back in between.
+    /// Compares the queue with a plain array. Waiters are dequeued in FIFO order, even if some leave or are put back.
     @Test(arguments: (1...20).map { UInt64($0) * 104_659 })
     func everyWalkKeepsTheOrder(seed: UInt64) throws {
         var random = RandomSource(seed: seed)

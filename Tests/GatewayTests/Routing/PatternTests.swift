@@ -30,7 +30,7 @@ import Testing
         #expect(throws: PatternFault.self) { try Pattern(source) }
     }
 
-    /// With backtracking, each of these would take longer than there is time.
+    /// A backtracking engine would practically never finish on any of these patterns.
     @Test(arguments: ["(a*)*b", "(a|a)*b", "(a|aa)+b", "(.*a){12}b"])
     func timeGrowsWithTheTextAlone(source: String) throws {
         let text = String(repeating: "a", count: 5000)
@@ -39,7 +39,7 @@ import Testing
         #expect(pattern.matches(text + "b"))
     }
 
-    /// Against an automaton of another kind: the derivatives of the expression.
+    /// Compares the engine with an independent matcher that uses Brzozowski derivatives.
     @Test func agreesWithDerivatives() throws {
         var random = RandomSource(seed: 11)
         for _ in 0..<400 {

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// Compares the router with a model that works on lists of segments, tries every reading and searches through all routes.
+/// Compares the router with a model that works on lists of segments, tries every path interpretation and searches all
+/// routes.
 @Suite struct ReadingPropertyTests {
     /// Each level admits fewer clients than the one before.
     private enum Protection: Int, CaseIterable {
@@ -26,7 +27,8 @@ import Testing
                 && (readings.contains(.letterCase) || !ignoresCase)
         }
 
-        /// A path is a list of tokens, each a character or its encoding. A last empty segment stands for a trailing slash.
+        /// Returns the segments that this backend sees. `path` is a list of tokens, each a character or its
+        /// percent-encoding. An empty last segment stands for a trailing slash.
         func segments(of path: [String]) -> [String] {
             var parts = Self.resolved(
                 path.split(separator: "/", omittingEmptySubsequences: false).dropFirst().map(Array.init))
@@ -69,7 +71,7 @@ import Testing
                 behavior: behavior)
         }
 
-        /// Nil if the route does not match.
+        /// Returns nil if the route does not match.
         func specificity(for request: [String], _ backend: Backend) -> Int? {
             let own = backend.segments(of: path)
             if isExact { return own == request ? Int.max : nil }

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// A request is refused if another reading of it reaches access rules that its own route lacks.
+/// Tests that a request is rejected if another interpretation of its path matches a route with access rules that its
+/// own route lacks.
 @Suite struct ReadingTests {
     private static let admin = "{ path: '/', upstream: 'a' }, { path: '/admin', upstream: 'a', auth: ['key'] }"
 

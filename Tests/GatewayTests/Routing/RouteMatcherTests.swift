@@ -3,7 +3,7 @@ import Posix
 import Testing
 
 @Suite struct RouteMatcherTests {
-    /// The upstream of the route that a request finds.
+    /// Returns the upstream of the route that the request matches.
     private func find(
         _ routes: [Route], _ address: String, method: String = "GET", headers: [String] = [], listener: String = "web"
     ) throws -> String? {

@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// Builds tables the way the control thread does and picks from them the way a worker does.
+/// Builds routing tables as the control thread does, and picks backends from them as a worker does.
 private struct Picking: ~Copyable {
     var registry = RuntimeRegistry(firstStep: 0, workers: 1)
     var random = RandomSource(seed: 42)
@@ -73,12 +73,12 @@ private struct Picking: ~Copyable {
         var picking = Picking()
         let table = picking.table(.leastConnections, weights: [2, 1, 1])
         let slots = table.upstreams[0].backends
-        // Loads for weight with the request itself added: 3/2, 1/1, 3/1.
+        // The loads divided by weight, including the new request, are 3/2, 1/1 and 3/1.
         slots[0].counters.pointee.activeRequests.add(2, ordering: .relaxed)
         slots[2].counters.pointee.activeRequests.add(2, ordering: .relaxed)
         #expect(picking.picks(table, 3) == [1, 1, 1])
         slots[1].counters.pointee.activeRequests.add(1, ordering: .relaxed)
-        // Now 3/2, 2/1, 3/1.
+        // The weighted loads are now 3/2, 2/1 and 3/1.
         #expect(picking.picks(table, 3) == [0, 0, 0])
     }
 
@@ -164,8 +164,8 @@ private struct Picking: ~Copyable {
         #expect(none.upstreams[0].outageBegin == nil)
     }
 
-    /// What checks do not reach is tried by one request, and not met by all. They were noted as unreachable once: requests
-    /// that get through are not held up by the next table.
+    /// A backend that health checks cannot reach is probed by one request instead of receiving all. It is marked
+    /// unreachable only once, so the next table does not delay requests after one has succeeded.
     @Test func whatChecksDoNotReachIsAnOutageUntilARequestGetsThrough() {
         var picking = Picking()
         _ = picking.table(.roundRobin, weights: [1])
@@ -242,7 +242,8 @@ private struct Picking: ~Copyable {
         let table = picking.table(.leastRequestP2C, weights: [2, 1])
         let counters = table.upstreams[0].backends.map(\.counters)
         counters[0].pointee.activeRequests.add(2, ordering: .relaxed)
-        // Loads for weight with the request itself added: 3/2 and 1/1. Only what is drawn twice is not compared.
+        // The loads divided by weight, including the new request, are 3/2 and 1/1. The comparison is skipped only if
+        // the same backend is drawn twice.
         #expect(picking.picks(table, 1_000).count { $0 == 1 } > 950)
         counters[1].pointee.activeRequests.add(1, ordering: .relaxed)
         #expect(picking.picks(table, 1_000).count { $0 == 0 } > 950)

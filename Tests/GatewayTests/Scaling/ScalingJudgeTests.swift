@@ -6,7 +6,7 @@ import Testing
     private static let start = Instant(nanoseconds: 1_000_000_000_000)
     private static let step = Nanoseconds.milliseconds(500)
 
-    /// A cluster that does what is decided, after `delay`, seen twice a second.
+    /// A simulated upstream that is sampled twice a second and applies each scaling decision after `delay`.
     private struct Course {
         var judge: ScalingJudge
         var now = ScalingJudgeTests.start
@@ -79,7 +79,7 @@ import Testing
             target: .latency(.milliseconds(100)), maximum: 50, rise: .seconds(2), fall: .seconds(30),
             pause: .seconds(10))
         var course = Course(policy, backends: 2)
-        // The more backends, the faster: 100 ms with ten of them.
+        // Latency falls as backends are added, and reaches 100 ms at ten.
         course.run(for: .seconds(300)) { backends in (50, .milliseconds(UInt64(1000 / max(1, backends)))) }
         #expect(course.desired.map { 9...11 ~= $0 } == true)
         let settled = course.decisions.count
@@ -97,13 +97,13 @@ import Testing
             #expect(judge.observe(load, desired: 10, at: now) == nil)
         }
         #expect(judge.observe(load, desired: 10, at: Self.start + .seconds(15)) == 15)
-        // Nothing has come of it yet: said again, and no more once it is agreed on.
+        // The decision is repeated until it has been committed.
         #expect(judge.observe(load, desired: 10, at: Self.start + .seconds(16)) == 15)
         #expect(judge.observe(load, desired: 15, at: Self.start + .seconds(17)) == nil)
     }
 
-    /// Whatever the load does, decisions are within bounds, apart, each another one, and never asked for by less than the
-    /// whole of their time.
+    /// For any load, each decision is within bounds, respects the cooldown, changes the count, and is backed by the
+    /// demand of its entire window.
     @Test(arguments: UInt64(0)..<200)
     func rulesHoldForAnyLoad(seed: UInt64) {
         var random = RandomSource(seed: seed)

@@ -79,7 +79,8 @@ private func configured() -> ClusterState {
         #expect(state.history.count == 12)
     }
 
-    /// A backend that comes and goes must not push elections out; below the level all nodes have to forget alike.
+    /// A flapping backend must not evict elections from the journal. Below feature level 2 it does, because all nodes
+    /// have to evict identically.
     @Test(arguments: FeatureLevel.allCases) func everyKindOfEventHasPlaces(level: FeatureLevel) {
         var state = ClusterState()
         _ = state.apply(configure(backends: [key(1)]))
@@ -95,7 +96,8 @@ private func configured() -> ClusterState {
 }
 
 @Suite struct ClusterStateHealthTests {
-    /// The reports of nodes 1, 2 and so on: `u`p, `d`own, `.` none; and what is agreed.
+    /// Each string has the reports of nodes 1, 2 and so on: `u` (up), `d` (down) or `.` (none). It is followed by the
+    /// agreed status.
     @Test(arguments: [
         ("", HealthStatus.unknown), ("...", .unknown), ("u", .up), ("d", .down), ("ud", .up), ("dd", .down),
         ("d..", .down), ("dd.", .down), ("ud.", .up), ("udd", .down), ("uud", .up), ("uudd", .up), ("uuddd", .down),

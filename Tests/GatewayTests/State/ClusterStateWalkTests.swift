@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-/// Commands at random, over few names so that they meet.
+/// Generates random commands over a small set of names, so that the commands interact.
 private struct CommandSource {
     var random: RandomSource
     private var clock: Int64 = 0
@@ -73,7 +73,8 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
 }
 
 @Suite struct ClusterStateWalkTests {
-    /// One replica applies commands, another their binary forms and restarts from its snapshot now and then.
+    /// One replica applies the commands directly. The other applies them after encoding and decoding, and occasionally
+    /// restarts from its snapshot.
     @Test(arguments: 0..<8 as Range<UInt64>) func replicasStayEqual(seed: UInt64) throws {
         var source = CommandSource(seed: seed)
         var (one, two) = (ClusterState(), ClusterState())
@@ -83,7 +84,7 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
             let before = one
             let outcome = one.apply(command)
             #expect(two.apply(try Command(decoding: command.encoded())) == outcome, comment)
-            // Compared outside of the expectation, which would print megabytes.
+            // The states are compared outside `#expect`, which would print megabytes on failure.
             let isChanged = one != before
             switch outcome {
             case .applied, .configured, .keyChanged: #expect(isChanged, comment)

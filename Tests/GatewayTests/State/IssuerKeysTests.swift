@@ -3,7 +3,7 @@ import Posix
 import TLS
 import Testing
 
-/// Keys of issuers as the cluster has them.
+/// Tests the JWT issuer keys in the replicated state.
 @Suite struct IssuerKeysTests {
     private static let hour: Int64 = 3_600_000
     private static let now = WallTime(millisecondsSince1970: 1000 * hour)
@@ -75,7 +75,7 @@ import Testing
         }
     }
 
-    /// What a node tells verifies the same tokens.
+    /// The replicated keys verify the same tokens as the keys that were fetched.
     @Test func publicKeysGoOnAndSecretsDoNot() throws {
         let key = try PrivateKey.make()
         let (x, y) = (

@@ -27,7 +27,7 @@ import Testing
         #expect(found.count == 2 && found[0].contains("10.0.0.2 is the own address of gw2"))
     }
 
-    /// There it takes nothing from anybody.
+    /// With the provider `none`, addresses never move, so no node can lose its own.
     @Test func whereAddressesDoNotMoveAllAreWelcome() throws {
         #expect(objections(try node(provider: "{ provider: 'none' }"), "10.0.0.2") == [])
     }

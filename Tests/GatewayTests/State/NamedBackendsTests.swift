@@ -27,7 +27,7 @@ extension ClusterState {
     fileprivate var addresses: [String] { backends.keys.sorted().map(\.address.description) }
 }
 
-/// What the nodes agree on about names of backends.
+/// Tests the replicated state of backends that are resolved from DNS names.
 @Suite struct NamedBackendsTests {
     @Test func anAddressIsABackendWhileANameStandsForIt() {
         var state = ClusterState()
@@ -64,7 +64,7 @@ extension ClusterState {
         _ = state.resolve(endpoints("10.0.0.3:80"))
         #expect(state.apply(.deregister(RegistrationRemoval(key: key, at: stamp))) == .applied)
         #expect(state.addresses == ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"])
-        // A configuration that names them itself takes them over.
+        // A configuration that lists the addresses explicitly takes them over from the DNS names.
         state.configure(backend("10.0.0.2:80"), backend("10.0.0.3:80"))
         #expect(state.names.entries.isEmpty && state.addresses == ["10.0.0.2:80", "10.0.0.3:80"])
     }
@@ -89,12 +89,12 @@ extension ClusterState {
         #expect(try ClusterState(decoding: state.encoded()) == state)
         _ = state.apply(.keepStickySecret("secret", at: stamp))
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        // Those who know no names read a state that has none.
+        // A snapshot from before any name was resolved decodes with no names.
         #expect(try ClusterState(decoding: before).names.entries.isEmpty)
     }
 }
 
-/// From answers to backends and back.
+/// Tests the mapping between DNS answers and the backends of a configuration.
 @Suite struct NamedConfigurationTests {
     private let configuration = GatewayConfiguration(
         listeners: [], routes: [],
@@ -157,7 +157,7 @@ extension ClusterState {
         #expect(duty.part == .leads && duty.choose(agreed: agreed, own: own) == agreed)
     }
 
-    /// The name is what a backend is asked for, and what its certificate has.
+    /// The DNS name is the host that a backend expects in requests and has in its certificate.
     @Test func checksAskForTheName() throws {
         var named = configuration.joined(by: NamedBackends(configuration, answers))
         named.upstreams[0].health = HealthCheck(probe: .http(.init()))

@@ -29,7 +29,7 @@ extension ClusterState {
     }
 }
 
-/// What the nodes agree on about backends that register themselves.
+/// Tests the replicated state of backends that register themselves.
 @Suite struct RegistrationTests {
     @Test func aRegisteredBackendIsOneUntilItGoes() {
         var state = ClusterState()
@@ -126,7 +126,7 @@ extension ClusterState {
     }
 }
 
-/// When the leader lets registrations go.
+/// Tests when the leader expires registrations.
 @Suite struct RegistrationLeaseTests {
     private let start = Instant.zero + .seconds(100)
 
@@ -170,8 +170,8 @@ extension ClusterState {
         #expect(leases.expired(at: start + .seconds(15)) == [1, 2])
     }
 
-    /// Against a model: who renews in time, whoever leads, is never let go; who stopped is, after its time and at most
-    /// what an election grants anew.
+    /// Across random elections, a registration that is renewed in time never expires. One that is no longer renewed
+    /// expires within its TTL, counted from its last renewal or the last election.
     @Test(arguments: 1...50)
     func theLivingStayAndTheDeadGo(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -186,7 +186,7 @@ extension ClusterState {
                 term += 1
                 elected = now
             }
-            // The first three renew every 2.5 s and are told for a while, the last one until it dies.
+            // All four renew every 2.5 s, and each renewal is reported for a while. The fourth stops when it dies.
             let renewed = step % 25 < 10 ? [1, 2, 3] + (now < deadSince ? [4] : []) : []
             leases.lead(in: Term(term), known, renewed: renewed.map(UInt64.init), now: now)
             let expired = leases.expired(at: now)

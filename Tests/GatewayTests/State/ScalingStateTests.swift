@@ -21,7 +21,7 @@ import Testing
     @Test func aDecisionCountsOnceAndOnlyAfterTheOneThatItKnew() {
         var state = ClusterState()
         #expect(state.apply(decision(5, replaces: 0)) == .applied)
-        // Of a former leader, or proposed twice.
+        // A stale decision, from a previous leader or proposed twice, changes nothing.
         #expect(state.apply(decision(7, replaces: 0)) == .unchanged)
         #expect(state.apply(decision(5, replaces: 1)) == .unchanged)
         #expect(state.apply(decision(2, of: "other", replaces: 0)) == .applied)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// The secret that the cluster keeps for sticky sessions.
+/// Tests the replicated secret for sticky sessions.
 @Suite struct StickySecretTests {
     private let time = WallTime(millisecondsSince1970: 1)
 

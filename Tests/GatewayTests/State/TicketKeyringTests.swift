@@ -16,7 +16,7 @@ import Testing
         var state = ClusterState()
         let entries = [0, 8, 16, 24].map { rotated(&state, atHour: $0) }
         #expect(state.ticketKeys.entries == [entries[3], entries[2], entries[1]])
-        // One that another leader made for the same time comes too late.
+        // A key that another leader generated for the same time is ignored.
         let late = TicketKeyring.Entry(key: .random(), at: time(24))
         #expect(state.apply(.rotateTicketKeys(late)) == .unchanged)
         #expect(state.ticketKeys.entries.first == entries[3])
@@ -29,7 +29,7 @@ import Testing
         #expect(!state.ticketKeys.isDue(at: time(5)))
         #expect(!state.ticketKeys.isDue(at: time(12)))
         #expect(state.ticketKeys.isDue(at: time(13)))
-        // A clock that was set back delays the next one.
+        // Setting the clock back delays the next rotation.
         #expect(!state.ticketKeys.isDue(at: time(1)))
     }
 
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    /// Two days by a clock in the test's hands: tickets of each hour, and for how long they are good.
+    /// Simulates two days, issues a ticket every hour, and checks how long each ticket can resume a session.
     @Test func aTicketIsGoodUntilTwoKeysHaveFollowedItsOwn() throws {
         let secrets = try TestSecrets()
         let server = try secrets.server()
@@ -71,7 +71,7 @@ import Testing
         #expect(rotations == [0, 8, 16, 24, 32, 40])
     }
 
-    /// Shakes hands in memory.
+    /// Performs a TLS handshake in memory.
     private func connect(
         _ client: TLSClient, _ server: TLSServer, _ session: TLSClientSession?
     ) throws -> (isResumed: Bool, session: TLSClientSession?) {
@@ -83,7 +83,7 @@ import Testing
             serving.free()
         }
         if let session { dialled.resume(session) }
-        // Two flights are all that a handshake of TLS 1.3 has; the second brings tickets back.
+        // A TLS 1.3 handshake needs only two round trips, and the second returns the session tickets.
         _ = dialled.shakeHands()
         for _ in 0..<2 {
             pass(there, here) { _ = serving.shakeHands() }

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// What a process does that another one is to replace.
+/// Tests the steps that the old process takes during an upgrade.
 @Suite struct UpgradeSequenceTests {
     private typealias Action = UpgradeSequence.Action
     private typealias Event = UpgradeSequence.Event

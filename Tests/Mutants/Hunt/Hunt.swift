@@ -4,9 +4,11 @@ import Raft
 import Simulation
 import SpreadSimulation
 
-/// Compiled in the package of mutants only: simulates core and storage, or the spreading of addresses, with one bug after the
-/// other, and prints which seed found each. `hunt [NUMBER [SEEDS]]`; a bug that is not found within so many seeds ends it
-/// with status 1. `hunt list` prints the numbers, for whoever has several processors.
+/// Runs the Raft and storage simulation, or the address spreading simulation, against each mutant in turn, and prints
+/// the seed that caught it. This file is compiled only in the generated mutants package.
+///
+/// `hunt [NUMBER [SEEDS]]` exits with status 1 if a mutant survives that many seeds. `hunt list` prints the mutant
+/// numbers, so that they can be run in parallel.
 @main
 enum Hunt {
     private static let seeds: UInt64 = 10_000

@@ -1,7 +1,7 @@
 import Glibc
 import Posix
 
-/// A TCP connection whose calls wait, for HTTP messages with a length.
+/// A blocking TCP connection that reads HTTP messages framed by Content-Length.
 final class BlockingConnection {
     private static let headLimit = 1024
     private static let patience = timeval(tv_sec: 30, tv_usec: 0)
@@ -9,11 +9,11 @@ final class BlockingConnection {
     private let socket: FileDescriptor
     private var buffer = [UInt8](repeating: 0, count: 64 << 10)
     private var unused: ArraySlice<UInt8> = []
-    /// Nothing came for too long.
+    /// Whether the last read timed out.
     private(set) var hasTimedOut = false
 
-    /// Nil when the connection can not be made. With a `window` that is what it can receive at once, in bytes; with a `port`
-    /// it comes from there.
+    /// Connects to `address`, or returns nil on failure. `window` sets the receive buffer size in bytes, and `port`
+    /// sets the source port.
     convenience init?(to address: SocketAddress, window: Int32? = nil, from port: UInt16? = nil) {
         let socket = FileDescriptor(owning: Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue), 0))
         if var window { setsockopt(socket.raw, SOL_SOCKET, SO_RCVBUF, &window, socklen_t(MemoryLayout<Int32>.size)) }
@@ -32,7 +32,7 @@ final class BlockingConnection {
         self.socket = socket
     }
 
-    /// Of this end.
+    /// The local port of the connection.
     var port: UInt16? { Socket.localAddress(of: socket.raw)?.port }
 
     func send(_ bytes: [UInt8]) -> Bool {
@@ -48,12 +48,11 @@ final class BlockingConnection {
     }
 
     struct Message {
-        /// The first line of the head.
         var start: Substring
         var body: [UInt8]
     }
 
-    /// The next message, nil at the end of the connection and after what is none.
+    /// Returns the next message, or nil if the connection closes, fails or times out before the message is complete.
     func receive() -> Message? {
         var bytes: [UInt8] = []
         let end = Array("\r\n\r\n".utf8)

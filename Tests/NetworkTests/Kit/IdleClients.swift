@@ -2,16 +2,16 @@ import Glibc
 import Posix
 import Testing
 
-/// Clients with a connection each, on which they ask now and then.
+/// A set of clients that each keep one connection open and send a request on demand.
 struct IdleClients {
-    /// How a client's kernel speaks TCP, by what it has in `/proc/sys/net/ipv4/`.
+    /// The TCP options that a client negotiates. The raw value is the setting in `/proc/sys/net/ipv4/` to turn off.
     enum Dialect: String, CaseIterable {
         case usual = ""
         case withoutTimestamps = "tcp_timestamps"
         case withoutSelectiveAcknowledgements = "tcp_sack"
         case withoutWindowScaling = "tcp_window_scaling"
 
-        /// While `body` runs, connections begin like that.
+        /// Runs `body` with the sysctl set so that new connections use this variant.
         func use<Result>(_ body: () throws -> Result) throws -> Result {
             if self == .usual { return try body() }
             try write("0")
@@ -29,11 +29,11 @@ struct IdleClients {
 
     private var connections: [BlockingConnection] = []
     private var asked: UInt32 = 0
-    /// The longest that one had to wait for its answer so far.
+    /// The longest time that one round of requests has taken so far.
     private(set) var longest = Nanoseconds.zero
 
-    /// They take turns with the addresses, and with the dialects. Every other one has a smaller window, and a scale of its
-    /// own by that.
+    /// Distributes `count` connections over the addresses and TCP variants. Half of them have a smaller receive buffer,
+    /// and so a different window scale.
     init(_ count: Int, to addresses: [SocketAddress], _ dialects: [Dialect] = [.usual]) throws {
         for (number, dialect) in dialects.enumerated() {
             try dialect.use {
@@ -46,7 +46,8 @@ struct IdleClients {
         }
     }
 
-    /// All ask at once, each for something that it can not mistake for another answer; what went wrong.
+    /// Sends a uniquely numbered request on every connection, then checks all responses. Returns a description of each
+    /// failure.
     mutating func ask() -> [String] {
         let began = Instant.now()
         let requests = connections.map { connection in

@@ -4,21 +4,21 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// Who has an address, asked as a machine on its network does: by ARP (RFC 826), or by a neighbour solicitation (RFC
-/// 4861). Each question has a mark, the address that it claims to come from, which the answers repeat.
+/// Builds ARP requests (RFC 826) or neighbour solicitations (RFC 4861) for an address, and parses the replies. Each
+/// query has a mark, which is encoded in its source IP address and so comes back in the replies.
 struct NeighbourQuestion {
     typealias Hardware = [UInt8]
 
-    /// A mark is used again after this many questions; answers are long there by then.
+    /// The number of queries after which a mark is reused. All replies to its previous use have arrived long before.
     static let marks = 120
 
     let target: IPAddress
-    /// Of the one who asks, and is answered.
+    /// The MAC address of the sender, to which the replies go.
     let hardware: Hardware
 
     static func protocolNumber(_ target: IPAddress) -> UInt16 { UInt16(target.isIPv4 ? ETH_P_ARP : ETH_P_IPV6) }
 
-    /// Everybody, or those whose addresses end alike (RFC 2464).
+    /// The broadcast address for IPv4, or the target's solicited-node multicast address for IPv6 (RFC 2464).
     var destination: Hardware {
         target.isIPv4 ? [UInt8](repeating: 0xff, count: 6) : [0x33, 0x33, 0xff] + target.networkBytes.suffix(3)
     }
@@ -39,7 +39,7 @@ struct NeighbourQuestion {
         return [0x60, 0, 0, 0, 0, length, 58, 255] + source + group + solicitation
     }
 
-    /// From whom a packet is an answer to which mark; nil when it is none.
+    /// Returns the MAC address and the mark in a reply, or nil if the packet is not a reply to one of these queries.
     func answer(_ packet: [UInt8]) -> (Hardware, mark: Int)? {
         if target.isIPv4 {
             guard packet.count >= 28, packet[7] == 2, Array(packet[14..<18]) == target.networkBytes,
@@ -47,14 +47,15 @@ struct NeighbourQuestion {
             else { return nil }
             return (Array(packet[8..<14]), mark)
         }
-        // An advertisement with the address of its sender's interface.
+        // Accept only a neighbour advertisement that has a target link-layer address option.
         guard packet.count >= 72, packet[6] == 58, packet[40] == 136, Array(packet[48..<64]) == target.networkBytes,
             packet[64] == 2, let mark = mark(Array(packet[24..<40]))
         else { return nil }
         return (Array(packet[66..<72]), mark)
     }
 
-    /// Addresses that nobody has: of the lab's network 10.77.0.0/24 from .110 on, or of the link.
+    /// Returns the unused source address that encodes `mark`: from 10.77.0.110 upwards for IPv4, or link-local for
+    /// IPv6.
     private func source(_ mark: Int) -> IPAddress {
         target.isIPv4
             ? IPAddress(v4: target.v4 & 0xffff_ff00 | UInt32(110 + mark))

@@ -7,13 +7,13 @@ import Posix
 import Testing
 import Waiting
 
-/// A cluster of real `gwnode` processes, each on a machine of its own, with a virtual address on real interfaces.
+/// A cluster of real `gwnode` processes, each in its own network namespace, with a virtual address on real interfaces.
 final class NetworkCluster {
     static let virtualAddress = "10.77.0.100"
     static let service = SocketAddress("\(virtualAddress):8080")!
-    /// The same service on a virtual IPv6 address.
+    /// The service's address on the virtual IPv6 address.
     static let service6 = SocketAddress("[fd77::100]:8080")!
-    /// Where a test may serve requests below `/numbered/` itself.
+    /// The address at which a test can run its own backend for requests under `/numbered/`.
     static let numberedBackend = SocketAddress("\(VirtualNetwork.client):9002")!
     private static let backend = "\(VirtualNetwork.client):9001"
 
@@ -30,8 +30,9 @@ final class NetworkCluster {
     private var backend: ChildProcess?
 
     /// Starts a backend and all nodes, and waits until the virtual address is served.
-    /// `addresses` are the virtual ones. A busy machine does not lose the lease of `wan`: that timing is for tests that
-    /// allow no move of an address but their own.
+    ///
+    /// `addresses` are the virtual addresses. With `wan` timing, a busy machine does not lose its lease; use it in
+    /// tests that tolerate no unplanned move.
     init(
         nodes count: Int = 3, timing: TimingProfile = .cautious, moveTimeout: String = "2s",
         movesConnections: Bool = true,
@@ -54,7 +55,8 @@ final class NetworkCluster {
         if hasNumberedBackend { try waitUntilNumberedBackendIsUp(at: first) }
     }
 
-    /// For connections that are to outlive their gateway, on both virtual addresses. A move that nobody planned ends them.
+    /// Starts a cluster for connection migration tests, with an IPv4 and an IPv6 virtual address. It uses `wan` timing,
+    /// because an unplanned move would close the connections.
     static func forLastingConnections(nodes: Int = 3) throws -> NetworkCluster {
         try NetworkCluster(
             nodes: nodes, timing: .wan, addresses: [service, service6].map(\.ip.description), hasNumberedBackend: true)
@@ -74,10 +76,10 @@ final class NetworkCluster {
         processes[node] = try launch(entry.path, arguments, log: "gw\(node)")
     }
 
-    /// Sends a signal and does not wait for what it does.
+    /// Sends a signal to the node's gateway process without waiting for its effect.
     func signal(_ number: Int32, _ node: Int) { processes[node]?.signal(number) }
 
-    /// The node's guard, which is a child of its gateway.
+    /// Returns the PID of the node's guard, which is a child of its gateway process.
     func guardProcess(of node: Int) throws -> pid_t {
         let gateway = try #require(processes[node]?.pid)
         let found = eventually { () -> pid_t? in
@@ -92,8 +94,8 @@ final class NetworkCluster {
         return try #require(found, "gw\(node) has a guard\n\(logs())")
     }
 
-    /// Has other programs of a node's machine change its packet filter: tables come and go, and a set of 4,000 addresses
-    /// is replaced as a whole.
+    /// Starts a script that repeatedly changes the nftables rules on a node's machine. It adds and deletes tables, and
+    /// replaces a set of 4,000 addresses.
     func churnFilters(of node: Int, times: Int) throws -> ChildProcess {
         let elements = (0..<4_000).map { "10.\(100 + $0 >> 16).\($0 >> 8 & 255).\($0 & 255)" }.joined(separator: ", ")
         try write(
@@ -113,7 +115,7 @@ final class NetworkCluster {
         return try launch(entry.path, entry.arguments + ["sh", "-c", script], log: "churn")
     }
 
-    /// A node's machine dies: nothing leaves it any more, and nothing of it is left.
+    /// Simulates the death of a node's machine: disconnects it, kills its processes and removes its addresses.
     func crash(_ node: Int) throws {
         try network.cut(node)
         kill(try guardProcess(of: node), SIGKILL)
@@ -122,10 +124,10 @@ final class NetworkCluster {
         try network.forgetAddresses(of: node)
     }
 
-    /// Hands leadership over, as an operator does.
+    /// Transfers leadership away from `node` with the CLI.
     func transfer(from node: Int) throws { try order(["leader", "transfer"], at: node) }
 
-    /// Gives an order on a node's machine until it is carried out.
+    /// Runs a CLI command on a node's machine, and repeats it until it succeeds.
     func order(_ words: [String], at node: Int) throws {
         let isDone = eventually { (try? beginOrder(words, at: node).wait()) == .exited(status: 0) ? true : nil }
         try #require(isDone == true, "\(words)\n\(logs())")
@@ -137,7 +139,7 @@ final class NetworkCluster {
         return try launch(entry.path, order, log: "orders")
     }
 
-    /// Another program of a node's machine, which has a port of all its addresses.
+    /// Starts another process on a node's machine that listens on `port` on all addresses.
     func occupy(port: Int, at node: Int) throws -> ChildProcess {
         let entry = VirtualNetwork.entry(to: node)
         let program = [Self.binary, "demo-backend", "--listen", "0.0.0.0:\(port)", "--name", "other"]
@@ -147,7 +149,7 @@ final class NetworkCluster {
         return other
     }
 
-    /// Has all nodes listen on these ports for clients.
+    /// Applies a configuration with one listener on each of `ports`.
     func serve(ports: [Int], asking node: Int) throws {
         let listeners = ports.map { "{ name: \"web\($0)\", port: \($0) }" }.joined(separator: ", ")
         let text = gatewayFile(hasNumberedBackend: false)
@@ -156,13 +158,14 @@ final class NetworkCluster {
         try order(["config", "apply", "\(directory)/ports.json5"], at: node)
     }
 
-    /// Applies a configuration that fills several packets.
+    /// Starts applying a configuration that spans several packets.
     func beginLargeChange(at node: Int) throws -> ChildProcess {
         try write("large.json5", "// \(String(repeating: "x", count: 8000))\n" + gatewayFile(hasNumberedBackend: false))
         return try beginOrder(["config", "apply", "\(directory)/large.json5"], at: node)
     }
 
-    /// What a node says about itself and the others, as `gwnode status --format json`; nil while it does not.
+    /// Returns the output of `gwnode status --format json --stale` on the node's machine, or nil if the command cannot
+    /// be run.
     func status(of node: Int) -> String? {
         let entry = VirtualNetwork.entry(to: node)
         let question =
@@ -171,7 +174,7 @@ final class NetworkCluster {
         return answer.output
     }
 
-    /// How many connections of a kind `node` reports of itself.
+    /// Returns the count `kind` from `movedConnections` in the node's own status.
     func movedConnections(_ kind: String, of node: Int) -> Int? {
         struct Document: Decodable {
             struct Node: Decodable {
@@ -186,18 +189,18 @@ final class NetworkCluster {
         return document.nodes.first { $0.id == node }?.movedConnections?[kind]
     }
 
-    /// Those that the guard of `node` would pass on now.
+    /// Returns the number of connections that the guard of `node` could currently hand over.
     func guardedConnections(of node: Int) -> Int? { metric("client_connections_guarded", of: node) }
 
-    /// Those of other nodes that `node` could go on with now.
+    /// Returns the number of other nodes' connections that `node` could currently rebuild.
     func knownConnections(of node: Int) -> Int? { metric("client_connections_known", of: node) }
 
-    /// Those of a machine that died whose clients `node` told that they ended.
+    /// Returns the number of a dead machine's connections that `node` has reset.
     func endedConnections(of node: Int) -> Int? {
         metric(#"client_connections_rebuilt_total{outcome="ended"}"#, of: node)
     }
 
-    /// As it is now: what the status says may be a second old.
+    /// Reads the current value from `/metrics`. The values in the status can be a second old.
     private func metric(_ name: String, of node: Int) -> Int? {
         let entry = VirtualNetwork.entry(to: node)
         let question = entry.arguments + ["curl", "-sf", "http://127.0.0.1:8091/metrics"]
@@ -206,10 +209,10 @@ final class NetworkCluster {
         return line?.split(separator: " ").last.flatMap { Int($0) }
     }
 
-    /// Waits for a signalled node's end.
+    /// Waits for a node that was sent a signal to exit.
     func waitForEnd(_ node: Int) { _ = processes.removeValue(forKey: node)?.wait() }
 
-    /// Waits until one node alone has the virtual address and the client is served by it.
+    /// Waits until exactly one node holds the virtual address and serves the client, and returns that node.
     func holder(otherThan former: Int? = nil) throws -> Int {
         let found = eventually(every: 20) { () -> Int? in
             guard let holders = try? network.holders(of: Self.virtualAddress), holders.count == 1,
@@ -220,7 +223,7 @@ final class NetworkCluster {
         return try #require(found, "one node holds the virtual address and serves it\n\(logs())")
     }
 
-    /// A node's first check alone may fail, and decides where no other node has said anything yet.
+    /// A node's first health check may fail, and that one result decides as long as no other node has reported.
     private func waitUntilNumberedBackendIsUp(at node: Int) throws {
         let reason = #"[^}]*"reason"\s*:\s*"(connected|up for the cluster)"#
         let up = try Regex(#""address"\s*:\s*"\#(Self.numberedBackend)""# + reason)
@@ -228,7 +231,7 @@ final class NetworkCluster {
         try #require(isUp == true, "gw\(node) finds the numbered backend up\n\(logs())")
     }
 
-    /// The leader, as `node` knows it.
+    /// Returns the leader according to `node`.
     func leader(asking node: Int) throws -> Int {
         let entry = VirtualNetwork.entry(to: node)
         let question = entry.arguments + [Self.binary, "status", "--format", "json", "--admin", "127.0.0.1:8091"]
@@ -240,7 +243,7 @@ final class NetworkCluster {
         return try #require(found, "gw\(node) knows a leader\n\(logs())")
     }
 
-    /// Waits until `node` itself says that it belongs to a cluster in which all is well.
+    /// Waits until `node` reports that its cluster is healthy.
     func waitUntilWell(_ node: Int) throws {
         let entry = VirtualNetwork.entry(to: node)
         let question = entry.arguments + [Self.binary, "status", "--admin", "127.0.0.1:8091"]
@@ -250,15 +253,16 @@ final class NetworkCluster {
         try #require(isWell == true, "gw\(node) finds all well\n\(logs())")
     }
 
-    /// Whether a client gets an answer of the backend on the virtual address. A lost SYN is not waited for.
+    /// Returns whether a request to the virtual address succeeds. The timeout is too short for a lost SYN to be
+    /// retransmitted.
     func isServing() -> Bool { get(Self.service, within: .milliseconds(900)) }
 
-    /// What the nodes logged, for a test that failed.
+    /// Returns the logs of all nodes, for use in failure messages.
     func logs() -> String {
         network.nodes.map { "gw\($0):\n\(log("gw\($0)"))" }.joined(separator: "\n")
     }
 
-    /// What a node wrote, or `orders` did.
+    /// Returns the log called `name`: a node's, such as `gw1`, or `orders` for the output of CLI commands.
     func log(_ name: String) -> String {
         (try? String(contentsOfFile: "\(directory)/\(name).log", encoding: .utf8)) ?? "no log"
     }
@@ -306,7 +310,7 @@ final class NetworkCluster {
     }
 }
 
-/// Whether `GET /` is answered with 200 within the limit, on a connection of its own.
+/// Returns whether `GET /` on a new connection gets a 200 response within `timeout`.
 func get(_ address: SocketAddress, within limit: Nanoseconds) -> Bool {
     let deadline = Instant.now() + limit
     func wait(_ descriptor: Int32, _ events: Int32) -> Bool {

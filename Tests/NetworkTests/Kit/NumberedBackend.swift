@@ -4,7 +4,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// A backend in the test's own process, which knows what it was asked: no unsafe request may be carried out twice.
+/// An in-process backend that records numbered requests, to check that no unsafe request is executed twice.
 final class NumberedBackend: Sendable {
     private struct State {
         var carriedOut: Set<UInt32> = []
@@ -23,15 +23,15 @@ final class NumberedBackend: Sendable {
 
     func stop() { acceptor.stop() }
 
-    /// What should not have happened.
+    /// The descriptions of requests that were duplicated, corrupted or unexpected.
     var problems: [String] { state.withLock { $0.problems } }
 
-    /// Requests that get no answer.
+    /// The number of requests of the kind `silent` received so far.
     var silent: Int { state.withLock { $0.silent } }
-    /// The requests by POST that came, by their numbers.
+    /// The numbers of the POST requests received so far.
     var carriedOut: Set<UInt32> { state.withLock { $0.carriedOut } }
 
-    /// It carries out what it is asked, and does not answer.
+    /// If true, the backend executes requests but does not respond.
     var isSilent: Bool {
         get { state.withLock { $0.isSilent } }
         set { state.withLock { $0.isSilent = newValue } }

@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Waiting
 
-/// Clients that ask numbered requests of all kinds, each on one connection.
+/// A set of clients that each send numbered requests of several kinds in a loop, on one connection.
 final class NumberedLoad: Sendable {
     struct Timing: Sendable {
         var from: Instant
@@ -12,13 +12,14 @@ final class NumberedLoad: Sendable {
 
     private struct State {
         var problems: [String] = []
-        /// Of small requests, by client.
+        /// The start and end times of the small requests, per client.
         var timings: [[Timing]]
     }
 
     private static let pauseMilliseconds: Int32 = 100
 
-    /// Whether a connection may end, with the request that was under way: the client then makes another one.
+    /// Whether a connection may close and lose its in-flight request. The client then reconnects instead of reporting a
+    /// problem.
     private let mayEnd: Bool
     private let state: Mutex<State>
     private let answered = Atomic(0)
@@ -26,7 +27,7 @@ final class NumberedLoad: Sendable {
     private let mayConnect = Atomic(true)
     private let threads = Mutex<[Posix.Thread]>([])
 
-    /// The clients take turns with the addresses.
+    /// Starts the clients, distributed over the addresses.
     init(clients count: Int, to addresses: [SocketAddress], mayEnd: Bool = false) throws {
         self.mayEnd = mayEnd
         state = Mutex(State(timings: Array(repeating: [], count: count)))
@@ -40,7 +41,8 @@ final class NumberedLoad: Sendable {
     var problems: [String] { state.withLock { $0.problems } }
     var timings: [[Timing]] { state.withLock { $0.timings } }
 
-    /// Whether as many requests as there are clients were answered since this was last asked, or some failed.
+    /// Returns true if there have been as many responses as there are clients since the last call that returned true,
+    /// or if a request has failed.
     func isAnsweredAgain() -> Bool {
         guard answered.load(ordering: .relaxed) >= state.withLock({ $0.timings.count }) || !problems.isEmpty else {
             return false
@@ -49,7 +51,7 @@ final class NumberedLoad: Sendable {
         return true
     }
 
-    /// Clients whose connections end during `body` make new ones only after it.
+    /// Runs `body`. Clients whose connections close in the meantime reconnect only after it returns.
     func withoutNewConnections<Result>(_ body: () throws -> Result) rethrows -> Result {
         mayConnect.store(false, ordering: .relaxed)
         defer { mayConnect.store(true, ordering: .relaxed) }
@@ -92,7 +94,7 @@ final class NumberedLoad: Sendable {
         state.withLock { $0.timings[client] = timings }
     }
 
-    /// One request of eight is long.
+    /// One request in eight is a large download or upload.
     private static func kind(_ client: Int, _ count: UInt32) -> NumberedRequest.Kind {
         switch (client + Int(count)) % 16 {
         case 0: .big

@@ -1,17 +1,17 @@
 import Glibc
 
-/// A request with a number of its own. Client and backend know from that what has to come back.
+/// A request with a unique number, from which both the client and the backend derive the expected bodies.
 struct NumberedRequest {
     enum Kind: String, CaseIterable {
-        /// An answer of some bytes.
+        /// A GET with a response of a few bytes.
         case small
-        /// An answer of a megabyte.
+        /// A GET with a response of 1 MiB.
         case big
-        /// A body of a quarter of a megabyte, by POST.
+        /// A POST with a body of 256 KiB.
         case upload
-        /// One that the backend never answers.
+        /// A GET to which the backend never responds.
         case silent
-        /// A body of some bytes, by POST.
+        /// A POST with a body of a few bytes.
         case order
     }
 
@@ -45,7 +45,7 @@ struct NumberedRequest {
         }
     }
 
-    /// What the client sends.
+    /// The serialized request.
     var bytes: [UInt8] {
         let head = "\(method) \(path) HTTP/1.1\r\nHost: test\r\n"
         switch kind {
@@ -54,7 +54,7 @@ struct NumberedRequest {
         }
     }
 
-    /// What may be carried out once at the most.
+    /// The body of a POST, or empty for a GET. A request with a body must be executed at most once.
     var uploaded: ArraySlice<UInt8> {
         switch kind {
         case .small, .big, .silent: []
@@ -63,7 +63,6 @@ struct NumberedRequest {
         }
     }
 
-    /// The body of the answer.
     var answer: ArraySlice<UInt8> {
         switch kind {
         case .small, .upload, .order, .silent: ArraySlice(path.utf8)
@@ -78,7 +77,7 @@ struct NumberedRequest {
         }
     }
 
-    /// Bytes that only a few numbers have in common.
+    /// Returns `count` bytes that depend on the request's number, so that few requests have the same body.
     private func part(_ count: Int) -> ArraySlice<UInt8> {
         let first = Int(number % 251)
         return Self.pattern[first..<first + count]

@@ -4,9 +4,9 @@ import Posix
 import Synchronization
 import Testing
 
-/// Stands on the client's side and asks who has an address, some hundred times a second: each machine that would take the
-/// client's packets answers. Two machines that answer one question are two owners at one time, however late the answers
-/// come.
+/// Sends ARP requests or neighbour solicitations for an address from the client's machine, a few hundred times a
+/// second. Every machine that would accept the client's packets replies. Replies from two machines to the same query
+/// prove that the address had two owners at once, however late the replies arrive.
 final class Observer: Sendable {
     typealias Hardware = NeighbourQuestion.Hardware
 
@@ -54,13 +54,13 @@ final class Observer: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// The machine that answered last.
+    /// The MAC address of the machine that replied last.
     var current: Hardware? { findings.withLock { $0.current } }
-    /// Grows with each answer.
+    /// The number of replies received so far.
     var answers: Int { findings.withLock { $0.answers } }
     var violations: [Violation] { findings.withLock { $0.violations } }
 
-    /// The longest time without an answer since the last call.
+    /// Returns the longest gap between two replies since the last call.
     func takeLongestSilence() -> Nanoseconds {
         findings.withLock { findings in
             defer { findings.longestSilence = .zero }
@@ -111,7 +111,7 @@ final class Observer: Sendable {
         }
     }
 
-    /// The next packet that waits.
+    /// Returns the next queued packet, or nil if there is none.
     private static func receive(_ raw: Int32) -> [UInt8]? {
         var packet = [UInt8](repeating: 0, count: 256)
         let count = recv(raw, &packet, packet.count, 0)

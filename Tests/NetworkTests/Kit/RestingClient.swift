@@ -1,13 +1,13 @@
 import Posix
 
-/// A client that asks now and then, on one connection.
+/// A client that sends numbered requests on demand, on one persistent connection.
 struct RestingClient {
     enum Outcome {
         case answered
-        /// The connection is over, and the client knows it.
+        /// The client saw the connection close or reset.
         case ended
         case wrong
-        /// Nobody said anything.
+        /// Neither a response nor a close arrived before the timeout.
         case silent
     }
 
@@ -30,7 +30,7 @@ struct RestingClient {
     mutating func send(_ kind: NumberedRequest.Kind) {
         number += 1_000_000
         request = NumberedRequest(kind, number)
-        // What can not be sent is found out by whoever waits for the answer.
+        // A failed send shows up in the next call of `receive`.
         _ = connection.send(request.bytes)
     }
 

@@ -4,7 +4,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// A switch with the test's own machine and one machine for each node on it, each in a network namespace.
+/// A bridge that connects the test's machine to one machine per node. Each machine is a network namespace.
 final class VirtualNetwork {
     static let client = "10.77.0.254"
 
@@ -13,7 +13,8 @@ final class VirtualNetwork {
     init(nodes count: Int) throws {
         nodes = 1...count
         try Self.succeed("mount", "-t", "tmpfs", "tmpfs", "/run")
-        // Else it has the lowest address of its ports, and another one when a node is replaced, of which nobody hears.
+        // Give the bridge a fixed MAC address. Otherwise it uses the lowest address of its ports, which changes
+        // unannounced when a node is replaced.
         try Self.ip("link", "add", "switch0", "address", "02:00:00:77:00:fe", "type", "bridge")
         try Self.ip("address", "add", "\(Self.client)/24", "dev", "switch0")
         try Self.ip("link", "set", "switch0", "up")
@@ -23,10 +24,10 @@ final class VirtualNetwork {
     }
 
     deinit {
-        // Rules about a cable come to life again with another one of its name.
+        // Rules for a deleted interface would apply again to a new interface with the same name.
         _ = try? Self.succeed("nft", "flush ruleset")
         for node in nodes {
-            // The kernel takes its time over a namespace; a cable deleted by name is gone at once.
+            // The kernel destroys a namespace asynchronously, but deletes a veth pair immediately when asked by name.
             try? Self.ip("link", "delete", "cable\(node)")
             try? Self.ip("netns", "delete", "gw\(node)")
         }
@@ -36,33 +37,34 @@ final class VirtualNetwork {
 
     static func address(of node: Int) -> String { "10.77.0.\(node)" }
 
-    /// What starts a program on a node's machine: a program and its first arguments.
+    /// Returns the program and leading arguments that run a command on a node's machine.
     static func entry(to node: Int) -> (path: String, arguments: [String]) {
         (Program.find("nsenter")!, ["--net=/run/netns/gw\(node)", "--"])
     }
 
-    /// Pulls a node's cable: its interface loses the carrier.
+    /// Simulates pulling a node's cable: its interface loses the carrier.
     func cut(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "down") }
 
-    /// The guard may have been killed before it took the virtual addresses off a machine that is cut off.
+    /// Removes all addresses from a node's interface. The guard of a disconnected machine may have been killed before
+    /// it removed the virtual addresses.
     func forgetAddresses(of node: Int) throws { _ = try Self.on(node, "address", "flush", "dev", "eth0") }
 
     func mend(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "up") }
 
-    /// Takes a node's cable out of the switch at the far end: the carrier stays, but nothing arrives any more.
+    /// Detaches a node's link from the bridge. The interface keeps its carrier, but no packets get through.
     func isolate(_ node: Int) throws { try Self.ip("link", "set", "cable\(node)", "nomaster") }
 
     enum Loss: String {
-        /// Nothing of what the nodes say to each other arrives at the node; clients still reach it.
+        /// Drops TCP and UDP packets from the other nodes. Clients still reach the node.
         case raftIn = "ip daddr != 10.77.0.254 ip saddr != 10.77.0.254 ip protocol { tcp, udp } drop"
-        /// Nothing arrives at the node at all.
+        /// Drops all packets to the node.
         case everythingIn = "drop"
-        /// As behind a switch with a smaller MTU.
+        /// Drops large packets, as a switch with a smaller MTU would.
         case largePackets = "meta length > 1400 drop"
         case someOfEverything = "numgen random mod 100 < 20 drop"
     }
 
-    /// Loses packets on their way to a node, in front of its machine.
+    /// Drops packets to a node before they reach its machine.
     func lose(_ loss: Loss, to node: Int) throws {
         try Self.succeed(
             "nft",
@@ -76,7 +78,7 @@ final class VirtualNetwork {
             """)
     }
 
-    /// Loses what a node's machine sends from some addresses, at the far end of its cable.
+    /// Drops the packets that a node sends from `addresses`, at the bridge's end of its link.
     func loseWhatIsSent(by node: Int, from addresses: [SocketAddress]) throws {
         let rules = addresses.map { "\($0.ip.isIPv4 ? "ip" : "ip6") saddr \($0.ip) drop" }
         try Self.succeed(
@@ -95,14 +97,14 @@ final class VirtualNetwork {
 
     func loseNothing(to node: Int) throws { try Self.succeed("nft", "delete table netdev loss\(node)") }
 
-    /// The hardware address of a node's machine.
     func hardware(of node: Int) throws -> [UInt8] {
         let words = try Self.on(node, "link", "show", "dev", "eth0").split(separator: " ")
         let label = try #require(words.firstIndex(of: "link/ether"))
         return words[label + 1].split(separator: ":").compactMap { UInt8($0, radix: 16) }
     }
 
-    /// Whether a node's machine has `address` on its interface. Tests ask this so often that they start no program for it.
+    /// Returns whether a node's machine has `address` on its interface. Uses netlink, because tests call this too often
+    /// to start a process each time.
     func holds(_ node: Int, _ address: String) throws -> Bool {
         let ip = try #require(IPAddress(address))
         return try Namespace.inNetwork(at: "/run/netns/gw\(node)") {
@@ -116,7 +118,7 @@ final class VirtualNetwork {
 
     func holders(of address: String) throws -> [Int] { try nodes.filter { try holds($0, address) } }
 
-    /// The node to which the client's machine would send packets for `address`.
+    /// Returns the node to which the client's neighbour cache maps `address`.
     func neighbour(of address: String) throws -> Int? {
         let entry = try Program.run("ip", ["neighbour", "show", address, "dev", "switch0"]).output
         return try nodes.first { node in
@@ -136,7 +138,7 @@ final class VirtualNetwork {
         _ = try Self.on(node, "link", "set", "lo", "up")
     }
 
-    /// `ip` on a node's machine.
+    /// Runs `ip` on a node's machine and returns its output.
     private static func on(_ node: Int, _ arguments: String...) throws -> String {
         try succeed("ip", ["-netns", "gw\(node)"] + arguments)
     }

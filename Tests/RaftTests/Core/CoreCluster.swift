@@ -1,14 +1,14 @@
 import Posix
 import Raft
 
-/// A few cores that a test leads by the hand: messages arrive at once unless the test holds them, disks are done at
-/// once unless stalled, and time passes only by `run`.
+/// A cluster of Raft cores that a test drives step by step. Messages arrive immediately unless the test holds them,
+/// writes complete immediately unless the disk is stalled, and time advances only in `run`.
 struct CoreCluster {
     struct Node {
         var core: Raft
         var tickets: [WriteTicket] = []
         var diskIsStalled = false
-        /// The driver's watch over the disk.
+        /// Detects a stalled disk, as the real driver does.
         var writes = OutstandingWrites(limit: Timing.lan.diskStall)
         var isStopped = false
         var applied: [Entry] = []
@@ -16,7 +16,7 @@ struct CoreCluster {
         var failedReads: [FailedRead] = []
         var failedProposals: [FailedProposal] = []
         var restored: [Snapshot] = []
-        /// Otherwise those that arrive are of no use to it.
+        /// If false, the node rejects every snapshot that it receives as unreadable.
         var readsSnapshots = true
     }
 
@@ -28,10 +28,10 @@ struct CoreCluster {
 
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     var nodes: [NodeID: Node] = [:]
-    /// Messages that it picks do not arrive; they are kept in `held`.
+    /// Messages that match this predicate are stored in `held` instead of being delivered.
     var holds: (Sent) -> Bool = { _ in false }
     private(set) var held: [Sent] = []
-    /// Everything that was sent, held or not.
+    /// Every message that was sent, including held ones.
     private(set) var sent: [Sent] = []
     private var sequence: UInt64 = 0
 
@@ -50,7 +50,7 @@ struct CoreCluster {
     mutating func add(
         _ id: NodeID, recovered: RecoveredState, continuing: Continuation? = nil, limits: Limits = Limits()
     ) {
-        // Commits are told at once, for time passes only by `run`.
+        // Send commit notices without delay, because time advances only in `run`.
         var timing = Timing.lan
         timing.commitNotice = .zero
         let settings = Settings(id: id, timing: timing, limits: limits, seed: id.number * 77 + sequence)
@@ -62,13 +62,13 @@ struct CoreCluster {
         set { nodes[NodeID(number)]!.core = newValue }
     }
 
-    /// The running leader of the newest term.
+    /// The running leader with the highest term.
     var leader: NodeID? {
         let leaders = nodes.values.filter { $0.core.role == .leader && !$0.isStopped }
         return leaders.max { $0.core.term < $1.core.term }?.core.id
     }
 
-    /// Lets time pass in steps of a millisecond; only for `ticking`, when given.
+    /// Advances time in steps of one millisecond. If `ticking` is given, only those nodes run their timers.
     mutating func run(_ time: Nanoseconds, ticking: Set<NodeID>? = nil) {
         for _ in 0..<(time.count / 1_000_000) {
             now = now + .milliseconds(1)
@@ -80,12 +80,12 @@ struct CoreCluster {
         }
     }
 
-    /// Makes `number` a leader whose lease holds and whose log is committed: only its clock runs.
+    /// Runs only this node's timers until it is the leader, holds a lease and has committed its log.
     mutating func elect(_ number: UInt64) {
         for _ in 0..<500 where !isEstablished(number) { run(.milliseconds(1), ticking: [NodeID(number)]) }
     }
 
-    /// Runs until some leader is established, a second at the most.
+    /// Runs for at most one second, until any node is a leader with a lease and a committed log.
     mutating func electAny() -> NodeID? {
         for _ in 0..<1000 {
             if let leader, isEstablished(leader.number) { return leader }
@@ -98,7 +98,7 @@ struct CoreCluster {
         self[number].lease?.isHeld(at: now) == true && self[number].commit == self[number].last.index
     }
 
-    /// Delivers and writes until nothing is left to do.
+    /// Delivers messages and completes writes until no node has work left.
     mutating func settle() {
         var isBusy = true
         while isBusy {
@@ -116,7 +116,7 @@ struct CoreCluster {
         nodes[NodeID(receiver)]!.core.step(message, from: NodeID(sender), at: now)
     }
 
-    /// Lets the messages go that were held back.
+    /// Delivers the held messages and stops holding new ones.
     mutating func release() {
         let messages = held
         held = []
@@ -162,7 +162,7 @@ struct CoreCluster {
 
     func hasServed(_ id: ReadID, at number: UInt64) -> Bool { nodes[NodeID(number)]!.served.contains { $0.id == id } }
 
-    /// Cuts a node off in both directions.
+    /// Partitions a node from the others in both directions.
     mutating func isolate(_ number: UInt64) {
         holds = { $0.from == NodeID(number) || $0.to == NodeID(number) }
     }

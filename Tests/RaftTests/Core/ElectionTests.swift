@@ -73,7 +73,7 @@ import Testing
         let ids = (1...5).map { NodeID($0) }
         var cluster = CoreCluster(ids)
         cluster.elect(1)
-        // 1 and 3 hear each other, 3 hears all, the others do not hear 1.
+        // Node 1 is connected only to node 3, which is connected to every node.
         cluster.holds = { sent in
             let ends: Set = [sent.from.number, sent.to.number]
             return ends.contains(1) && !ends.contains(3)

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import Testing
 
-/// What other nodes make of the word of a leader's guard.
+/// Tests how followers react to the release notice that a leader's guard sends.
 @Suite struct GuardNoticeTests {
     @Test("a leader whose guard vouches for its death is followed at once, and its lease is not waited for")
     func processGone() throws {

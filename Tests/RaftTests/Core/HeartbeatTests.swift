@@ -2,7 +2,8 @@ import Posix
 import Raft
 import Testing
 
-/// Plain heartbeats take a short way through the core. It has to lead to the same state as the usual one.
+/// Heartbeats that change nothing take a fast path through the core, which must produce the same state as the regular
+/// path.
 struct HeartbeatTests {
     private func cluster() -> CoreCluster {
         var cluster = CoreCluster()
@@ -11,7 +12,7 @@ struct HeartbeatTests {
         return cluster
     }
 
-    /// What arrives in the next round of heartbeats and is picked.
+    /// Runs the next heartbeat round and returns the messages that satisfy `matches`, without delivering them.
     private func next(_ cluster: inout CoreCluster, _ picks: @escaping (Message) -> Bool) -> [CoreCluster.Sent] {
         cluster.release()
         let known = cluster.held.count

@@ -31,7 +31,7 @@ import Testing
         cluster.elect(1)
         let oldLease = try #require(cluster[1].lease)
         cluster.isolate(1)
-        // False evidence: 1 is alive, and both others take it for gone.
+        // Node 1 is alive, but both followers wrongly conclude that its process has exited.
         for id in [UInt64(2), 3] { cluster[id].leaderProcessGone(NodeID(1), at: cluster.now) }
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)

@@ -5,7 +5,7 @@ import Testing
 private let right = Right(high: 0, low: 7)
 private let other = Right(high: 0, low: 8)
 
-/// Node 1 leads and may lend to node 2.
+/// Tests loans of resources. Node 1 is the leader and node 2 is the borrower.
 @Suite struct LendingTests {
     private func cluster() -> CoreCluster {
         var cluster = CoreCluster()
@@ -111,7 +111,7 @@ private let other = Right(high: 0, low: 8)
         #expect(cluster[2].status.borrowed == nil)
     }
 
-    /// The next leader knows whose grants have ended with the lease before its own.
+    /// The new leader learns which node led before it, so it knows whose grants ended with the previous lease.
     @Test func borrowersKeepWhatTheyHaveThroughAnElection() throws {
         var cluster = cluster()
         cluster.lend([NodeID(2): [right]])
@@ -141,7 +141,7 @@ private let other = Right(high: 0, low: 8)
         let borrowed = try #require(cluster[2].status.borrowed)
         #expect(borrowed.validUntil == cluster.now + Timing.lan.pause)
         cluster.nodes[NodeID(2)]!.isStopped = true
-        // Grants that do not arrive are no reason to take the address sooner.
+        // Shorter grants that never reach the borrower must not let the leader reclaim the resource sooner.
         cluster.lend([NodeID(2): [right]])
         while claims(cluster) == [right] { cluster.run(.milliseconds(1)) }
         #expect(cluster.now >= borrowed.validUntil)
@@ -184,7 +184,7 @@ extension CoreCluster {
         settle()
     }
 
-    /// The host says it at each turn.
+    /// Sets the resources that node 1 lends, as the real host does on every turn.
     fileprivate mutating func lend(_ rights: [NodeID: [Right]], long: Set<NodeID> = []) {
         self[1].lend(rights, long: long, at: now)
         settle()

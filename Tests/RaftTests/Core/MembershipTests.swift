@@ -117,7 +117,7 @@ import Testing
     func removalOfOneOfTwo() throws {
         var cluster = CoreCluster([NodeID(1), NodeID(2)])
         cluster.elect(1)
-        // 2 gets the joint configuration, but not the last one; then leadership is lost.
+        // Node 2 receives the joint configuration but not the final one. Then the cluster loses its leader.
         cluster.holds = { sent in
             guard case .appendRequest(let request) = sent.message else { return false }
             return request.entries.contains { entry in
@@ -196,7 +196,7 @@ import Testing
             Entry(term: Term(1), index: LogIndex(UInt64(3 + offset)), payload: .membership(membership))
         }
         let before = Membership(voters: [two], joining: [one])
-        // The last change reached the node that leaves; the one that stays lost it before it was durable.
+        // The departing node has the last change. The remaining node lost it before it became durable.
         let recovered = [(one, entries), (two, Array(entries.dropLast()))].map { node, entries in
             let snapshot = Snapshot(index: LogIndex(2), term: Term(1), membership: before, state: [])
             return (

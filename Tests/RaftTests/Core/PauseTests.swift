@@ -2,9 +2,9 @@ import Posix
 import Raft
 import Testing
 
-/// Another process of a node takes the place of its present one.
+/// Tests the long lease that lets a new process replace a node's running process during an upgrade.
 @Suite struct PauseTests {
-    /// Node 1 leads with a long lease, and has something committed.
+    /// Returns a cluster in which node 1 leads with a long lease and has committed a command.
     private func prepared() throws -> CoreCluster {
         var cluster = CoreCluster()
         cluster.elect(1)
@@ -44,7 +44,8 @@ import Testing
         var cluster = try prepared()
         let end = try #require(cluster[1].lease).validUntil
         cluster.isolate(1)
-        // One voter restarts, and knows of its promise by its disk alone; false evidence makes the others campaign.
+        // One voter restarts and knows its promise only from its disk. Both voters then campaign, because they wrongly
+        // conclude that the leader's process has exited.
         var disk = recovered(cluster[3])
         disk.hardState = HardState(term: cluster[3].term, vote: NodeID(1), promised: cluster[3].term)
         cluster.add(NodeID(3), recovered: disk)
@@ -94,7 +95,7 @@ import Testing
         #expect(cluster[2].commit == cluster[1].commit && cluster[2].role == .follower)
     }
 
-    /// Otherwise it would wait for a lease of long ago after its next restart (simulation, seed 732).
+    /// Otherwise the node would wait for a long-expired lease after its next restart (simulation seed 732).
     @Test func whoHasPromisedAndLeadsSinceForgetsThatToo() throws {
         var cluster = try prepared()
         try cluster[1].transferLeadership(to: NodeID(2), at: cluster.now)

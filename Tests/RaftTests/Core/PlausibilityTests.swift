@@ -2,7 +2,8 @@ import Posix
 import Raft
 import Testing
 
-/// Numbers that no cluster can have come to, and clusters that have come far.
+/// Tests that implausibly high terms and indexes are ignored, and that a cluster that really has a very high term keeps
+/// working.
 @Suite struct PlausibilityTests {
     private static let far: UInt64 = 1 << 61
 

@@ -54,7 +54,7 @@ import Testing
         #expect(cluster[1].role == .leader && cluster[1].lease?.isHeld(at: cluster.now) == false)
         let read = cluster.read(at: 1)
         #expect(!cluster.hasServed(read, at: 1))
-        // Answers to heartbeats sent before the read was asked for prove nothing; the newest ones do.
+        // Only replies to heartbeats that were sent after the read was requested can confirm it.
         cluster.release()
         #expect(cluster.hasServed(read, at: 1))
     }
@@ -70,7 +70,7 @@ import Testing
             Issue.record("unexpected \(old.message)")
             return
         }
-        // The lease it could prove is over.
+        // Wait until any lease that the old reply could establish has expired.
         cluster.run(.milliseconds(4), ticking: [])
         let stamp = HeartbeatStamp(round: reply.stamp.round, sentAt: .zero)
         let answer = HeartbeatReply(term: reply.term, stamp: stamp, matched: reply.matched)

@@ -45,7 +45,7 @@ import Testing
             hardState: HardState(term: Term(3)), entries: log, foundingMembership: founding)
         let ids = founding.voters
         var cluster = CoreCluster(ids, recovered: [NodeID(1): recovered, NodeID(2): recovered])
-        // The followers get the old entries, but the no-op of the new term stays away.
+        // Hold back every append that contains the new term's no-op entry, so that followers can get only old entries.
         cluster.holds = { sent in
             guard case .appendRequest(let request) = sent.message else { return false }
             return request.entries.contains { $0.term > Term(2) }
@@ -98,7 +98,7 @@ import Testing
         cluster.deliver(append(term: 2, after: (1, 1), [entry(2, 2)]), from: 3, to: 2)
         let secondReady = cluster[2].ready()
         let second = try #require(secondReady.write)
-        // A third leader holds what the first one sent.
+        // The third leader has the entry that the first leader sent.
         cluster.deliver(append(term: 3, after: (1, 1), [entry(2, 1), entry(3, 3)]), from: 1, to: 2)
         let thirdReady = cluster[2].ready()
         let third = try #require(thirdReady.write)

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import Testing
 
-/// Disks that are nearly full.
+/// Tests the Raft core when disks are nearly full.
 @Suite struct RoomTests {
     private let command = [UInt8](repeating: 1, count: 1000)
 

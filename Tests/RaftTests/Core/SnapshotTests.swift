@@ -17,7 +17,8 @@ import Testing
         Entry(term: Term(term), index: LogIndex(index), payload: .noop)
     }
 
-    /// A leader whose log is compacted, and 3 has none of it.
+    /// Returns a cluster whose leader has compacted entries that node 3 never received. `state` is the snapshot's size
+    /// in bytes.
     private func trailing(state: Int = 95) -> CoreCluster {
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
@@ -187,7 +188,8 @@ import Testing
         cluster.run(.seconds(1), ticking: [NodeID(1)])
         #expect((cluster[3].last, cluster[3].applied, cluster[3].snapshotIndex) == before)
         #expect(cluster[1].role == .leader && cluster[3].status.leader == NodeID(1))
-        // Until it asks again, only ends are sent, not all of it again and again.
+        // Until the follower asks again, the leader sends only empty final chunks instead of repeating the whole
+        // snapshot.
         cluster.forgetSent()
         cluster.run(.seconds(1), ticking: [NodeID(1)])
         let bytes = cluster.sent.reduce(0) { sum, sent in

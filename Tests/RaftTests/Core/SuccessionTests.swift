@@ -2,11 +2,11 @@ import Posix
 import Raft
 import Testing
 
-/// Who leads next when several could.
+/// Tests which node becomes the next leader when several are eligible.
 @Suite struct SuccessionTests {
     private static let nodes = (1...5).map { NodeID($0) }
 
-    /// How long a voter that just heard its leader waits for it.
+    /// Returns the time until the voter campaigns, which is its full election timeout right after a heartbeat.
     private func patience(of id: UInt64, in cluster: CoreCluster) -> Nanoseconds {
         cluster[id].nextDeadline - cluster.now
     }

@@ -1,6 +1,7 @@
 import Glibc
 
-/// Lets a test wait for something that threads of the code under test bring about, without sleeping.
+/// A condition variable that lets a test wait, without polling, for something that the tested code does on other
+/// threads.
 final class EventBoard: @unchecked Sendable {
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
@@ -17,14 +18,14 @@ final class EventBoard: @unchecked Sendable {
         condition.deallocate()
     }
 
-    /// Something may have changed.
+    /// Wakes all waiters so that they check their predicates again.
     func notify() {
         pthread_mutex_lock(mutex)
         pthread_cond_broadcast(condition)
         pthread_mutex_unlock(mutex)
     }
 
-    /// Waits until `predicate` holds; false when it does not within `seconds`.
+    /// Waits until `predicate` is true. Returns false if that does not happen within `seconds`.
     func wait(seconds: Int = 10, until predicate: () -> Bool) -> Bool {
         var deadline = timespec()
         clock_gettime(CLOCK_REALTIME, &deadline)

@@ -3,7 +3,7 @@ import Raft
 import Synchronization
 import Testing
 
-/// Every proposal gets exactly one answer, whatever happens to it.
+/// Tests that every proposal completes exactly once, whatever happens to it.
 struct PendingProposalsTests {
     private typealias Answer = Result<Int, ProposalError>
 
@@ -41,7 +41,7 @@ struct PendingProposalsTests {
         #expect(answers.values.isEmpty)
         pending.recorded(through: LogIndex(1))
         #expect(answers.values == [.success(1)])
-        // The others are committed too, so a stalled disk or a stop must not report them as failed.
+        // The other two proposals are committed too, so a stalled disk or a shutdown must not report them as failed.
         #expect(pending.takeDue(at: start + Nanoseconds(200)).isEmpty)
         #expect(answers.values == [.success(1), .success(2)])
         pending.failAll(.stopping)

@@ -3,7 +3,8 @@ import Raft
 import Testing
 
 @Suite struct ProgressWatchTests {
-    /// Whom the watch of the leader names after some seconds.
+    /// Runs the cluster for about `seconds` and returns the followers that a new detector on the leader reports as
+    /// stuck.
     private func stuck(_ cluster: inout CoreCluster, seconds: Int) -> [NodeID] {
         var watch = ProgressWatch()
         var stuck: [NodeID] = []

@@ -149,7 +149,7 @@ struct RaftNodeTests {
         try cluster.start(away)
         #expect(cluster.board.wait { cluster.commands(at: away).count == 100 })
         #expect(cluster.journals[away]!.restored.withLock { $0 } >= 1)
-        // What came as a snapshot is on its disk too.
+        // The installed snapshot must also be on the node's disk.
         #expect(await cluster.propose([200], at: away) == .success(100))
         cluster.stop(away)
         try cluster.start(away)
@@ -219,7 +219,7 @@ struct RaftNodeTests {
         let sender = try cluster.leader()
         let receiver = try cluster.follower()
         cluster.nodes[sender]!.publish(info: [0])
-        // The lane for it is open then.
+        // Once the info has arrived, the lane that carries peer messages is connected.
         #expect(cluster.board.wait { cluster.journals[receiver]!.infos.withLock { $0[sender] == [0] } })
         let notes = (1...3).map { [UInt8](repeating: $0, count: 1 << 20) }
         for note in notes { cluster.nodes[sender]!.send(note: note, to: receiver) }
@@ -253,7 +253,7 @@ struct RaftNodeTests {
         _ = try await cluster.propose([2], at: leader).get()
     }
 
-    /// In a log segment: in the record of term and vote that it begins with.
+    /// A byte offset inside the term-and-vote record at the start of a log segment.
     private static let placeOfFirstTerm = 90
 
     @Test("corruption on a minority (Jepsen NATS 2.12.1): the damaged node refuses to start, the others lose nothing")
@@ -289,7 +289,7 @@ struct RaftNodeTests {
         #expect("\(error!)".contains("holds the data of node 1 of cluster 'test'"))
     }
 
-    /// What a nightly copy of a machine brings back.
+    /// Copies a data directory, as a nightly backup of the machine would.
     private func copyDirectory(_ source: String, to target: String) throws {
         let disk = FileSystem()
         for directory in ["", "/wal", "/snapshots"] {

@@ -3,7 +3,7 @@ import Raft
 import Testing
 
 struct StalenessWatchTests {
-    /// Each step is one half of a second.
+    /// Returns whether the node is stale after each step. The steps are half a second apart.
     private func verdicts(_ steps: (served: UInt64, committed: UInt64)...) -> [Bool] {
         var watch = StalenessWatch(.lan)
         return steps.enumerated().map { number, step in

@@ -4,9 +4,10 @@ import Raft
 import Synchronization
 import Testing
 
-/// A state machine that remembers its commands, and shows the test what it has.
+/// A state machine that records the commands it applies, so that a test can inspect them.
 final class JournalHost: ConsensusHost {
-    /// The commands applied, in order. Read by the test.
+    /// The applied commands, in order, and everything else that the host has observed. Tests read it from their own
+    /// threads.
     final class Journal: Sendable {
         let commands = Mutex<[[UInt8]]>([])
         let infos = Mutex<[NodeID: [UInt8]]>([:])
@@ -14,9 +15,9 @@ final class JournalHost: ConsensusHost {
         let restored = Mutex<Int>(0)
         let failure = Mutex<RaftNodeError?>(nil)
         let complaints = Mutex<[Complaint]>([])
-        /// How often a lease was extended without a turn.
+        /// The number of times that the lease was extended without a host turn.
         let extensions = Mutex(0)
-        /// Commands that this program does not know.
+        /// A command that this node fails to apply, as if it came from a newer version.
         let unknown = Mutex<[UInt8]>([])
     }
 
@@ -31,9 +32,9 @@ final class JournalHost: ConsensusHost {
         journal.commands.withLock { $0 = [] }
     }
 
-    /// No node reads this command.
+    /// A command that every node rejects as exceeding a decoding limit.
     static let beyondLimit = Array("beyond a limit".utf8)
-    /// This command waits for the commit index to reach the disk.
+    /// A command that is confirmed only once its commit index is on disk.
     static let durable = Array("durable".utf8)
 
     private(set) var lastDurableChange = LogIndex.zero
@@ -99,11 +100,12 @@ final class JournalHost: ConsensusHost {
     func received(note: [UInt8], from node: NodeID) { journal.notes.withLock { $0[node, default: []].append(note) } }
 }
 
-/// Real nodes on loopback in this process, each with a directory that outlives it.
+/// A cluster of real Raft nodes in this process, connected over loopback. Each node's data directory survives its
+/// restarts.
 final class TestCluster {
     typealias Node = RaftNode<JournalHost>
 
-    /// False while states are of a version that no host knows.
+    /// If false, every host rejects snapshots as having an unknown format version.
     static let readsSnapshots = Mutex(true)
 
     let board = EventBoard()
@@ -127,7 +129,7 @@ final class TestCluster {
         return result
     }
 
-    /// Starts the named nodes, all of them without names, and tells every running node where all are.
+    /// Starts the given nodes, or all members if none are given, and passes the address book to every running node.
     func start(_ ids: NodeID...) throws {
         for id in ids.isEmpty ? members : ids {
             let node = try Node(makeOptions(id))
@@ -154,7 +156,7 @@ final class TestCluster {
         for id in nodes.keys.sorted() { stop(id) }
     }
 
-    /// The node that leads, waited for.
+    /// Waits until a node is the leader and returns its ID.
     func leader(sourceLocation: SourceLocation = #_sourceLocation) throws -> NodeID {
         var found: NodeID?
         let isElected = board.wait {

@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-/// Every input in Tests/Corpus/fuzz that once reached new code, or broke something, is run again.
+/// Replays the inputs in Tests/Corpus/fuzz, each of which once reached new code or triggered a bug.
 struct CorpusTests {
     @Test(arguments: FuzzTarget.allCases)
     func theCorpusIsRead(target: FuzzTarget) throws {

@@ -6,7 +6,7 @@ import Synchronization
 import Testing
 
 @Suite struct DiskThreadTests {
-    /// A disk on which snapshots wait until the test lets them go.
+    /// A disk on which snapshot writes block until the test calls `unblock`.
     private final class SlowSnapshots: Disk {
         struct File: Sendable {
             var file: MemoryDisk.File
@@ -39,7 +39,7 @@ import Testing
         func syncDirectory(_ path: String) throws(SystemError) { try memory.syncDirectory(path) }
     }
 
-    /// What a disk thread said, in order.
+    /// Records the completions that a disk thread reports, in order.
     private final class Said: Sendable {
         let board = EventBoard()
         private let lines = Mutex<[String]>([])

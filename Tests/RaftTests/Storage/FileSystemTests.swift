@@ -27,14 +27,14 @@ import Testing
         let disk = FileSystem()
         let path = "\(directory.path)/segment"
         disk.prepare(path, reserving: 1000)
-        // A larger one under the same name, as for a batch that no ordinary segment has room for.
+        // Create a larger file at the same path, as for a batch that does not fit in an ordinary segment.
         _ = try disk.create(path, reserving: 2000)
         #expect(try readBack(directory, "segment").count == 2000)
         disk.prepare(path, reserving: 1000)
         let other = try disk.create("\(directory.path)/other", reserving: 0)
         try disk.write([7], to: other, at: 0)
         #expect(try readBack(directory, "other") == [7])
-        // Taking it waits until it is made.
+        // Creating the file waits until its preparation has finished.
         _ = try disk.create(path, reserving: 1000)
         #expect(try readBack(directory, "segment").count == 1000)
     }

@@ -3,8 +3,8 @@ import Raft
 import Simulation
 import Testing
 
-/// A data directory made from a snapshot, or changed to stand alone, is after a crash at any operation either as it
-/// should be, or refused, or as before.
+/// Tests crashes at every disk operation of a restore from a snapshot and of `force-new-cluster`. Afterwards, the data
+/// directory must be complete, unchanged, or refused at startup.
 struct NewClusterTests {
     private typealias Storage = NodeStorage<MemoryDisk>
 
@@ -25,7 +25,7 @@ struct NewClusterTests {
         return recovered
     }
 
-    /// Every disk that a crash at any operation of `body` can leave of `disk`.
+    /// Returns every state in which a crash at any operation of `body` can leave `disk`.
     private func crashes(of disk: MemoryDisk, _ body: (MemoryDisk) throws -> Void) throws -> [MemoryDisk] {
         let whole = disk.copy()
         let before = whole.operations
@@ -57,7 +57,7 @@ struct NewClusterTests {
         for disk in disks {
             do throws(StorageError) {
                 let found = try recovered(disk)
-                // A founding node with nothing: the restored ones do not talk to it.
+                // The node starts empty, in the original incarnation, so restored nodes do not talk to it.
                 if found.snapshot == nil {
                     #expect(found.peers.cluster == nil && found.hardState == HardState())
                     continue

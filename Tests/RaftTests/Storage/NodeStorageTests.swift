@@ -4,8 +4,8 @@ import Raft
 import Simulation
 import Testing
 
-/// Storage under crashes at every operation, torn writes, failed syncs and flipped bits: it recovers to what was
-/// acknowledged, or refuses and says where.
+/// Tests storage under crashes at every operation, torn writes, failed syncs and flipped bits. It must recover
+/// everything that was acknowledged, or refuse to open and report where the damage is.
 struct NodeStorageTests {
     private static let script = StorageScript.standard
     private static let commitFile = "/data/wal/commit.tmp"
@@ -14,7 +14,7 @@ struct NodeStorageTests {
 
     private struct Run {
         var isMade = false
-        /// Steps that returned without an error.
+        /// The number of script steps that returned without an error.
         var acknowledged = 0
         var error: StorageError?
     }
@@ -49,7 +49,8 @@ struct NodeStorageTests {
         return run
     }
 
-    /// What was acknowledged, or that with all or the first part of the step that was under way.
+    /// Returns whether `content` is the acknowledged state, plus none, all, or only the hard state of the interrupted
+    /// step.
     private func isRight(_ content: StorageScript.Content, after run: Run) -> Bool {
         let before = Self.script.contents[run.acknowledged]
         let after = Self.script.contents[min(run.acknowledged + 1, Self.script.contents.count - 1)]
@@ -58,7 +59,7 @@ struct NodeStorageTests {
         return content == before || content == after || content == stateOnly
     }
 
-    /// Opens, checks, writes one more entry, opens again, and finds that too.
+    /// Opens the storage and checks its contents, then appends an entry and checks that it survives reopening.
     private func check(_ disk: MemoryDisk, after run: Run, _ what: String) {
         var content = StorageScript.Content()
         do throws(StorageError) {
@@ -163,8 +164,8 @@ struct NodeStorageTests {
         }
     }
 
-    /// After a failed sync the kernel may show what it did not write as though it were written. What a restart reads
-    /// there has to be durable before anybody is told of it.
+    /// After a failed sync, the page cache may show data that never reached the disk. A restarted node must make the
+    /// data that it read durable before it reports that data to anyone.
     @Test("fsync failure (Rebello et al. 2020): what a failed sync left in memory is not taken for durable")
     func whatAFailedSyncLeftInMemoryIsWrittenAgain() {
         let all = MemoryDisk()
@@ -190,7 +191,7 @@ struct NodeStorageTests {
         }
     }
 
-    /// A process ends, another takes over what it left, and only then the machine loses its power.
+    /// A process dies, a new one recovers its unsynced data, and only then does the machine lose power.
     @Test func whatARestartedProcessReadIsDurable() {
         let all = MemoryDisk()
         _ = play(on: all)
@@ -221,7 +222,7 @@ struct NodeStorageTests {
         let snapshot = Snapshot(
             index: try #require(expected.entries.last).index, term: Term(4),
             membership: Membership(voters: [NodeID(1), NodeID(2)]), state: [UInt8](repeating: 7, count: 3000))
-        // Each operation that saves a snapshot finds the disk full in its turn.
+        // Make each of the operations that save a snapshot fail with ENOSPC in turn.
         for operation in 0..<4 {
             let full = disk.copy()
             var content = StorageScript.Content()
@@ -297,7 +298,7 @@ struct NodeStorageTests {
             let damaged = disk.copy()
             damaged.flip(bit: 3, ofByte: offset, in: path)
             var found = StorageScript.Content()
-            // The bytes between the last record and the trailer say nothing.
+            // Opening may succeed, because the padding between the last record and the trailer carries no data.
             let opens = (try? open(damaged, into: &found)) != nil
             #expect(!opens || found.entries == [entry], "byte \(offset)")
         }

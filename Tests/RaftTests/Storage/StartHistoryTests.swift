@@ -18,7 +18,7 @@ import Testing
         let third = try begin(7, on: disk)
         #expect(third.marks == [5, 6, 7])
         #expect(third.has(first) && third.has(second))
-        // The copy has not seen the second start, however often it is started itself.
+        // The copy never contains the second start, however often it is started itself.
         _ = try begin(8, on: copy)
         let other = try begin(9, on: copy)
         #expect(other.has(first) && !other.has(second))
@@ -28,7 +28,7 @@ import Testing
         let disk = MemoryDisk()
         let before = try begin(5, on: disk)
         #expect(try begin(6, on: disk, isUpgrade: true) == before)
-        // The one before was of a program that knows no starts.
+        // The previous process was a release that does not record starts.
         #expect(try begin(6, on: MemoryDisk(), isUpgrade: true).marks == [6])
     }
 
@@ -62,7 +62,7 @@ import Testing
         #expect(try PeerMemory.load(from: "/data", disk) == memory)
         #expect(
             memory.meet(NodeID(2), incarnation: 8, StartClaim(history: claim.history, last: LogIndex(8))) == .setBack)
-        // Another directory is another matter: see `PeerRegistry`.
+        // A different incarnation of the data directory is not a rollback. `PeerRegistry` detects that case.
         #expect(
             memory.meet(NodeID(2), incarnation: 9, StartClaim(history: StartHistory(marks: [1]), last: .zero)) == .news)
     }

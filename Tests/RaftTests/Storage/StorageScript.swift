@@ -1,7 +1,7 @@
 import Raft
 
-/// A recorded life of one node's storage, long enough for several segments, snapshots of both kinds and a truncated
-/// log; with what storage has to hold after each step.
+/// A fixed sequence of storage operations, with the expected contents after each step. It covers several segments, both
+/// local and installed snapshots, and a log truncation.
 struct StorageScript {
     enum Step {
         case persist(WriteTicket)
@@ -11,12 +11,12 @@ struct StorageScript {
     struct Content: Equatable {
         var hardState = HardState()
         var snapshot: Snapshot?
-        /// Those after the snapshot.
+        /// The entries that follow the snapshot.
         var entries: [Entry] = []
     }
 
     private(set) var steps: [Step] = []
-    /// What holds before the first step, after it, and so on.
+    /// The expected contents after each number of steps, starting with zero steps.
     private(set) var contents = [Content()]
     private var log: [Entry] = []
     private var ticket: UInt64 = 0

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import Simulation
 
-/// Three cores on which a transcript acts, and what can be seen of that from outside.
+/// Runs the steps of a transcript on a cluster of three Raft cores and describes their observable effects.
 struct Scene {
     struct Mistake: Error, CustomStringConvertible {
         let description: String
@@ -13,8 +13,10 @@ struct Scene {
     private var seenReads: [NodeID: Int] = [:]
     private var showsHeartbeats = false
 
-    /// Does one thing to the cores.
-    /// - Returns: what they then send, and what changes about them; nothing where the last word is `quietly`.
+    /// Runs one step of a transcript.
+    ///
+    /// - Returns: Lines for the messages, reads and state changes that the step caused, or none if its last token is
+    ///   `quietly`.
     mutating func take(_ words: [String]) throws -> [String] {
         cluster.forgetSent()
         try act(words)
@@ -27,7 +29,7 @@ struct Scene {
         switch (words[0], numbers.count) {
         case ("heartbeats", 0): showsHeartbeats = true
         case ("elect", 1): cluster.elect(numbers[0])
-        // Only the named one notices that time passes.
+        // With a second number, only that node runs its timers.
         case ("wait", 1): cluster.run(.milliseconds(numbers[0]))
         case ("wait", 2): cluster.run(.milliseconds(numbers[0]), ticking: [NodeID(numbers[1])])
         case ("propose", 1): cluster.propose(at: numbers[0])

@@ -2,8 +2,8 @@ import Glibc
 import Posix
 import Testing
 
-/// The scenes of `Tests/Corpus/raft`: what is done to a few cores, and what they say to each other then. To write down what they say
-/// now, run this suite with `GWNODE_TRANSCRIPTS=write`, and read the difference.
+/// Replays the golden transcripts in `Tests/Corpus/raft`, which list steps and the messages that the cores exchange as
+/// a result. To update them, run this suite with `GWNODE_TRANSCRIPTS=write` and review the diff.
 @Suite struct TranscriptTests {
     private static let folder =
         #filePath.split(separator: "/").dropLast(3).map { "/\($0)" }.joined() + "/Corpus/raft"
@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    /// Lines with `>` are steps. What lies between them and the next empty line is made anew.
+    /// Runs each line that starts with `>` as a step, and regenerates the output between it and the next blank line.
     private static func play(_ text: String) throws -> String {
         var scene = Scene()
         var lines: [Substring] = []

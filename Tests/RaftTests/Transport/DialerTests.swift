@@ -24,7 +24,7 @@ struct DialerTests {
         #expect(pauses == [1, 2, 4, 8, 16, 32, 64, 128, 200, 200])
     }
 
-    /// A dying process closes its connections before its listener: the first attempt may be taken and reset.
+    /// A dying process closes its connections before its listener, so the first redial may be accepted and then reset.
     @Test func beingRefusedAfterAResetStillProvesThatTheProcessIsGone() {
         var dialer = Dialer()
         dialer.opened(token: 1)

@@ -23,7 +23,7 @@ struct FrameTests {
         }
     }
 
-    /// The short way has the same bytes, and takes no others.
+    /// The fast path must write the same bytes as the regular encoder, and must not accept any other frame.
     @Test func plainHeartbeatsTravelLikeAnyMessage() throws {
         for seed in 0..<2000 as Range<UInt64> {
             var samples = MessageSamples(random: RandomSource(seed: seed))
@@ -106,7 +106,7 @@ struct FrameTests {
         for seed in 0..<3000 as Range<UInt64> {
             var samples = MessageSamples(random: RandomSource(seed: seed))
             _ = try? FrameBody.decode(samples.bytes(upTo: 200))
-            // A good message with a few bytes changed gets further into the decoder.
+            // A valid message with a few changed bytes reaches deeper into the decoder than random bytes do.
             var bytes = Array(
                 FrameBody.message(samples.message(kind: Int(seed) % MessageSamples.kinds)).encoded()[8...])
             for _ in 0...samples.random.next() % 4 {

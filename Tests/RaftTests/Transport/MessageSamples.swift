@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// Messages of every kind with random content, from a seed.
+/// Generates Raft messages of every kind with random contents, reproducibly from a seed.
 struct MessageSamples {
     var random: RandomSource
 
@@ -37,7 +37,7 @@ struct MessageSamples {
         (0..<random.next() % (limit + 1)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
     }
 
-    /// Small and large numbers alike, within what a cluster can count.
+    /// Returns a random number of random magnitude, within the valid range of terms and indexes.
     private mutating func number() -> UInt64 { random.next() >> (2 + random.next() % 60) }
     private mutating func term() -> Term { Term(number()) }
     private mutating func index() -> LogIndex { LogIndex(number()) }

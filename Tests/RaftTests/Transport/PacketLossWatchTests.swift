@@ -27,7 +27,7 @@ import Testing
         #expect(!complains)
     }
 
-    /// The cable is back before the timeout, or after it.
+    /// The link recovers either after the timeout (0) or one second before it (1).
     @Test(arguments: [0, 1] as [UInt64]) mutating func aTimeoutInAnOutageSaysNothingAboutSizes(
         heardAgainSeconds: UInt64
     ) {

@@ -4,12 +4,12 @@ import Raft
 import TLS
 import Testing
 
-/// Who connects and does not say which node it is from, or can not prove it.
+/// Tests connections that do not identify their node, or cannot prove their identity.
 @Suite(.serialized, .timeLimit(.minutes(20)))
 struct StrangerTests {
     typealias Peer = TransportTests.Peer
 
-    /// A connection from `source`, an address of the loopback interface.
+    /// Opens a connection from `source`, which is a loopback address.
     private func connect(from source: UInt32 = 0x7f00_0001, to address: SocketAddress) throws -> FileDescriptor {
         let socket = FileDescriptor(owning: Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0))
         let own = SocketAddress(ip: IPAddress(v4: source), port: 0)
@@ -20,7 +20,7 @@ struct StrangerTests {
 
     private static let look = Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)
 
-    /// Some connections, which have to be kept open.
+    /// Keeps a group of sockets open until it is deallocated.
     private final class Crowd {
         let sockets: [Int32]
         init(_ sockets: [Int32]) { self.sockets = sockets }
@@ -61,7 +61,7 @@ struct StrangerTests {
 
     @Test func strangersTakeNoNodesPlace() throws {
         let one = try Peer(1)
-        // Together they want all places, and each address more than it may have.
+        // Together these connections would fill every slot, and each source address exceeds its share.
         let crowds = try (9...13 as ClosedRange<UInt32>).map { try crowd(40, from: 0x7f00_0000 + $0, to: one.address) }
         let two = try Peer(2)
         let book = [one, two].map { PeerAddress(id: $0.id, address: $0.address.description) }
@@ -72,7 +72,7 @@ struct StrangerTests {
         #expect(crowds.count == 5)
     }
 
-    // MARK: Nodes whose data was set back
+    // MARK: Nodes whose data was rolled back
 
     private func connects(_ one: Peer, _ two: Peer, turns: Int = 2000) throws -> Bool {
         let heartbeat = Message.heartbeat(Heartbeat(term: Term(1), stamp: .never, commit: LogIndex(1)))
@@ -122,7 +122,7 @@ struct StrangerTests {
         #expect(try connects(one, Peer(2)))
     }
 
-    // MARK: Names
+    // MARK: Name resolution
 
     @Test func allAddressesOfANameAreTriedInTheirOrder() throws {
         let one = try Peer(1)
@@ -130,7 +130,7 @@ struct StrangerTests {
         one.transport.connect(to: [PeerAddress(id: NodeID(2), address: "two.test:8101")])
         two.transport.connect(to: [PeerAddress(id: NodeID(1), address: one.address.description)])
         try one.turn()
-        // Nobody listens at the first one.
+        // Nothing listens on the first resolved address.
         let nobody = SocketAddress(ip: IPAddress(v4: 0x7f00_0063), port: two.address.port)
         one.transport.resolved(.init(address: "two.test:8101", found: [nobody, two.address]), at: .now())
         let deadline = Instant.now() + .seconds(20)

@@ -6,7 +6,7 @@ import Raft
 import TLS
 import Testing
 
-/// Transports in one poller each, on loopback, driven by hand.
+/// Tests transports over loopback. Each has its own poller, and the test drives their turns.
 @Suite(.serialized, .timeLimit(.minutes(20)))
 struct TransportTests {
     final class Peer {
@@ -62,7 +62,7 @@ struct TransportTests {
         }
     }
 
-    /// Turns all until `predicate` holds; false when it does not within some seconds.
+    /// Runs turns on all peers until `predicate` is true. Returns false if that takes more than five seconds.
     private func run(_ peers: Peer..., until predicate: () -> Bool) throws -> Bool {
         let deadline = Instant.now() + .seconds(5)
         while Instant.now() < deadline {
@@ -189,7 +189,7 @@ struct TransportTests {
         #expect(one.messages.isEmpty)
     }
 
-    /// With all that follows its greeting, whether nodes use TLS or not.
+    /// The host gets all bytes that follow the preface, whether or not the nodes use TLS.
     @Test(arguments: [false, true])
     func whoeverIsNotForConsensusIsPassedOn(isSecured: Bool) throws {
         let authority = try CertificateAuthority.make(name: "test", days: 1).authority
@@ -208,7 +208,7 @@ struct TransportTests {
         #expect(recv(visitor.raw, &buffer, buffer.count, 0) == 4 && buffer.starts(with: "more".utf8))
     }
 
-    /// A certificate for a node, as it lies on its disk.
+    /// Issues a certificate for a node and loads it from files, as a real node does.
     static func certify(
         _ id: UInt64, of cluster: String = "test", by authority: CertificateAuthority,
         trusting other: CertificateAuthority
@@ -240,7 +240,7 @@ struct TransportTests {
             })
     }
 
-    /// Each is sure of itself, and none is let in: of another authority, another node's, another cluster's, none at all.
+    /// The peer presents a certificate from another CA, for another node or for another cluster, or none at all.
     @Test(arguments: ["authority", "node", "cluster", "none"])
     func whoeverIsNotCertifiedStaysOut(fault: String) throws {
         let authority = try CertificateAuthority.make(name: "test", days: 1).authority
@@ -266,7 +266,7 @@ struct TransportTests {
         #expect(one.messages.isEmpty && two.messages.isEmpty)
     }
 
-    /// A fixed number of rounds, for what must not happen.
+    /// Runs at most `turns` turns, to check that something does not happen. Returns whether `predicate` became true.
     private func run(_ peers: Peer..., turns: Int, until predicate: () -> Bool) throws -> Bool {
         for _ in 0..<turns {
             for peer in peers { try peer.turn() }

@@ -2,7 +2,7 @@ import Testing
 import VirtualIP
 
 @Suite struct KernelSettingsTests {
-    /// The kernel uses the higher one of the values for `all` and for the interface.
+    /// The kernel uses the higher of the values for `all` and for the interface.
     @Test(arguments: [
         (0, 0, ["arp_announce"]), (2, 0, []), (0, 2, []), (1, 0, ["arp_announce"]),
     ])

@@ -28,7 +28,7 @@ extension VirtualIPClaim.Conditions {
 private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
 
 @Suite struct VirtualIPClaimTests {
-    /// A claim that holds `one` in term 3 since 100 ms, with a lease until 140 ms.
+    /// Returns a state that has held `one` in term 3 since 100 ms, with a lease until 140 ms.
     private func holding() -> Claim {
         var claim = Claim()
         #expect(claim.turn(.init(100, lease(3, until: 140))) == claimOne)
@@ -165,7 +165,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(claim.nextDeadline == .distantFuture)
     }
 
-    /// While no node has a carrier, the cluster still gets a leader for most of the time.
+    /// Even while no node has a carrier, the cluster must have a leader most of the time.
     @Test func resignationsThatDoNotHelpGetRare() {
         var claim = Claim()
         var resigned: [UInt64] = []
@@ -176,8 +176,8 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         #expect(Array(resigned.prefix(7)) == [1, 2, 4, 8, 13, 18, 23])
     }
 
-    /// All nodes of a cluster that was paused let their leases run out, and may keep their leader: as often as that
-    /// happens, another one has to take over at once.
+    /// When a whole cluster is paused, the lease expires but the leader may stay the same. Another node must take over
+    /// immediately, however often that happens.
     @Test func whoHeldTheAddressesForAWhileResignsAtOnce() {
         var claim = Claim()
         for term in UInt64(1)...20 {
@@ -189,7 +189,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
         }
     }
 
-    /// Something takes the address away again and again: nodes must not only elect each other.
+    /// If another program keeps removing the address, the nodes must not spend all their time on elections.
     @Test func whoCanNotHoldTheAddressesResignsRarely() {
         var claim = Claim()
         var resigned = 0
@@ -221,7 +221,7 @@ private let claimOne: [Action] = [.claim(one), .announce(one), .announce(one)]
     }
 }
 
-/// Draws conditions as a node in a bad network would see them, and checks what the claim makes of them.
+/// Generates the conditions that a node would see on an unreliable network, and checks the resulting actions.
 private struct WalkModel {
     private var now = Instant.zero + .milliseconds(1)
     private var term: UInt64 = 1
@@ -246,7 +246,7 @@ private struct WalkModel {
             isShuttingDown: random.chance(1, in: 100))
     }
 
-    /// What is wrong, nil when nothing is.
+    /// Returns a description of the violated invariant, or nil if there is none.
     mutating func check(_ actions: [Action], _ claim: Claim, _ conditions: Claim.Conditions) -> String? {
         for action in actions {
             switch action {

@@ -131,7 +131,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.hold == .nothing && provider.extendedUntil == at(150))
     }
 
-    /// Who moves the addresses decides what waits.
+    /// During a planned move, the mover decides which packets are blocked.
     @Test func anOrderToKeepBackGoesBeforeTheEndOfALease() {
         provider.closingTime = .milliseconds(8)
         let manager = manager()
@@ -188,7 +188,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(provider.extendedUntil == at(150))
     }
 
-    /// What is held stays held as long as the lease does: the next extension of it is tried like the first.
+    /// An address stays held for as long as the lease is valid, so the next extension is attempted as usual.
     @Test func anExtensionThatComesTooLateIsMadeUpForByTheNext() {
         let manager = manager()
         _ = manager.turn(now: at(100), lease: lease)
@@ -278,7 +278,7 @@ private final class FakeProvider: VirtualIPProvider {
         #expect(manager.troubles == [AddressTrouble(one, .takenAway, "another program removed it")])
     }
 
-    /// Another node may be able to.
+    /// Another node may be able to hold the addresses.
     @Test func whoCanHoldNoneResigns() {
         provider.refusesClaims = true
         let manager = manager([one, two])

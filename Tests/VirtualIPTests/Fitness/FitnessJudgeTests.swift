@@ -15,7 +15,7 @@ private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds)
     private var judge = FitnessJudge()
     private let candidates: Set<NodeID> = [one, two, three]
 
-    /// Whether node 1, which leads, is to hand over at that second, and to whom.
+    /// Returns the node to which `leader` should hand over at the given second, or nil if it should stay.
     private mutating func nextHolder(
         _ second: UInt64, _ nodes: [NodeID: Shortcomings], among candidates: Set<NodeID>? = nil, leader: NodeID = one
     ) -> NodeID? {
@@ -40,7 +40,7 @@ private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds)
         #expect(nextHolder(6, nodes) == two)
     }
 
-    /// Somebody has to hold the addresses.
+    /// Some node must hold the addresses, even if all are impaired.
     @Test mutating func whoIsNoWorseThanTheOthersStays() {
         for second in UInt64(0)...10 { #expect(nextHolder(second, [one: closed, two: closed, three: closed]) == nil) }
         #expect(judge.unfit == [])
@@ -52,7 +52,7 @@ private func at(_ seconds: UInt64) -> Instant { .zero + .seconds(1000 + seconds)
     @Test mutating func theAddressesLeaveOnceInFiveMinutes() {
         _ = nextHolder(0, [one: closed, two: well])
         #expect(nextHolder(3, [one: closed, two: well]) == two)
-        // The new holder gets worse, and the former one is well again.
+        // The new holder becomes impaired, and the previous one recovers.
         let turned = [one: well, two: closed]
         for second in UInt64(4)..<304 { #expect(nextHolder(second, turned, leader: two) == nil) }
         #expect(nextHolder(304, turned, leader: two) == one)

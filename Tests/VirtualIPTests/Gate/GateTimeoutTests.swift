@@ -5,7 +5,7 @@ import VirtualIP
 @Suite struct GateTimeoutTests {
     private let now = Instant.zero + .seconds(1)
 
-    /// The kernel makes a tick of less than that, which would be late.
+    /// The kernel rounds a shorter timeout up to one tick, which would close the gate too late.
     @Test func nothingShorterThanATickIsAskedFor() {
         let timeouts = GateTimeout(tick: .milliseconds(4))
         #expect(timeouts.milliseconds(from: now, until: now + .milliseconds(4)) == 4)
@@ -20,7 +20,8 @@ import VirtualIP
 
     @Test func aCoarseClockHasNoPermits() { #expect(GateTimeout(tick: .milliseconds(10)).permit == nil) }
 
-    /// By a tick, by what handing over may take, and by what is cut off to whole milliseconds.
+    /// The gate may close early by one tick, plus the tolerance for submitting the update, plus the truncation to whole
+    /// milliseconds.
     @Test func theGateMayCloseEarly() {
         #expect(GateTimeout(tick: .milliseconds(4), tolerance: .milliseconds(1)).earliness == .milliseconds(6))
         #expect(GateTimeout(tick: .milliseconds(10), tolerance: .milliseconds(1)).earliness == nil)

@@ -35,7 +35,7 @@ private let six = IPAddress("fd00::100")!
         for report in reports { #expect(try GuardReport(decoding: report.encoded()) == report) }
     }
 
-    /// Whatever else changes: a gateway has to know that it does not understand a guard.
+    /// The handshake's format must never change, so that a gateway can always detect an incompatible guard.
     @Test func theIntroductionIsReadableForAllVersions() throws {
         let bytes: [UInt8] = [3, 99, 5, 0, 0, 0] + Array("9.9.9".utf8)
         #expect(try GuardReport(decoding: bytes) == .introduction(speaks: 99, version: "9.9.9"))

@@ -5,7 +5,7 @@ import Testing
 import VirtualIP
 
 @Suite struct InterfaceClaimTests {
-    /// Of this test alone; nobody asks whether there is such an interface.
+    /// An interface name that is unique to this test. The lock does not check that the interface exists.
     private let interface = "test\(UInt32.random(in: 0 ... .max))"
 
     @Test func aSecondGatewayIsRefusedAndToldOfTheFirst() throws {
@@ -24,7 +24,7 @@ import VirtualIP
         withExtendedLifetime(try InterfaceClaim(of: interface)) {}
     }
 
-    /// A copy of its socket is what a process gets that takes another one's place.
+    /// During an upgrade, the new process receives a duplicate of the lock's socket.
     @Test func theClaimGoesOnWithWhoAdoptsIt() throws {
         let socket = Glibc.socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         let isBound = AbstractAddress("gwnode-gateway-\(interface)").with { bind(socket, $0, $1) } == 0
@@ -68,7 +68,7 @@ import VirtualIP
         withExtendedLifetime(claim) {}
     }
 
-    /// Names are free for all users of a machine.
+    /// Any user of the machine can bind an abstract socket name.
     @Test(.enabled(if: geteuid() == 0, "only root can start a process of another user"))
     func aStrangerWhoTakesTheNamesKeepsNobodyFromWork() throws {
         let strangers = try ["gateway", "guard"].map { try owner(of: $0, arguments: [], user: 65534) }
@@ -94,7 +94,7 @@ import VirtualIP
         #expect(!NameOwner.mayAdministerNetworks(status: "Name:\tCapEff:\n"))
     }
 
-    /// A process that has the name and does nothing, once it has it.
+    /// Starts a process that binds the lock's abstract socket name and then sleeps. Returns once the name is bound.
     private func owner(of name: String, arguments: [String], user: UInt32? = nil) throws -> ChildProcess {
         let program = """
             import os, socket, sys, time

@@ -9,7 +9,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
     private let notice = ReleaseNotice(node: NodeID(2), term: Term(9), cause: .processGone)
     private let key = NoticeKey(first: 0x0706_0504_0302_0100, second: 0x0f0e_0d0c_0b0a_0908)
 
-    /// Appendix A of the paper, and two of the reference implementation's vectors.
+    /// The vectors come from appendix A of the SipHash paper and from the reference implementation.
     @Test(
         arguments: [(0, 0x726f_db47_dd0e_0e31), (8, 0x93f5_f579_9a93_2462), (15, 0xa129_ca61_49be_45e5)]
             as [(UInt8, UInt64)])

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// The example command that is shipped, with an `aws` that keeps its one association in a file.
+/// Tests the shipped example hook against a fake `aws` command that stores its single association in a file.
 @Suite struct ExampleHookTests {
     private static let aws = """
         #!/bin/sh

@@ -15,7 +15,7 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookSequence.Action
 @Suite struct HookSequenceTests {
     private var sequence = HookSequence(address, limits)
 
-    /// Cleared of what an earlier process may have left, and claimed in term 7.
+    /// Returns a state machine that has done its initial release and then claimed the address in term 7.
     private static func claimed() -> HookSequence {
         var sequence = HookSequence(address, limits)
         _ = sequence.next(at: at(1))
@@ -103,7 +103,7 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookSequence.Action
         #expect(sequence.next(at: at(1)) == call(.claim, 7))
         sequence.want(nil)
         #expect(sequence.next(at: at(1)) == .kill)
-        // It was faster than the signal.
+        // The hook exited successfully before the signal arrived.
         #expect(sequence.ended(.exited(status: 0), at: at(1)) == nil)
         #expect(!sequence.isHeld)
         #expect(sequence.next(at: at(1)) == call(.release, 7))
@@ -119,8 +119,8 @@ private func call(_ verb: HookCall.Verb, _ epoch: UInt64) -> HookSequence.Action
         #expect(sequence.next(at: at(2)) == call(.claim, 9))
     }
 
-    /// Whatever happens in whatever order: one call at a time, held only after a claim of the wanted term succeeded, and
-    /// clear only after a release did.
+    /// For any order of events, only one hook runs at a time. The address is held only after a successful claim in the
+    /// wanted term, and is clear only after a successful release.
     @Test(arguments: 1...200)
     func anyOrderOfEvents(_ seed: Int) {
         var dice = SystemDice(seed: UInt64(seed))

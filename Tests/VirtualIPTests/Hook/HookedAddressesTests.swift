@@ -7,15 +7,15 @@ import VirtualIP
 
 private let one = IPAddress("203.0.113.10")!
 
-/// A script as the operator's command, in a directory of its own, where it leaves what it did.
+/// A hook script and its controller. The script lives in a temporary directory, where it logs its calls.
 private final class Hook {
     let directory: String
-    /// Until the end, when they go before the command does.
+    /// This is nil only during `deinit`, where the controller must be destroyed before the script is deleted.
     private(set) var addresses: HookedAddresses!
     private let lease = Lease(term: Term(4), validUntil: .now() + .seconds(600), claimableFrom: .zero)
     private(set) var resignation: VirtualIPClaim.Reason?
 
-    /// `body` sees the verb as `$1` and its directory as `$DIR`.
+    /// `body` is shell code that gets the verb in `$1` and the temporary directory in `$DIR`.
     init(_ body: String, timeout: Nanoseconds = .seconds(20)) throws {
         var template = Array("/tmp/gwnode-hook-XXXXXX".utf8CString)
         try #require(mkdtemp(&template) != nil)
@@ -39,7 +39,7 @@ private final class Hook {
         (try? String(contentsOfFile: "\(directory)/\(name)", encoding: .utf8)) ?? ""
     }
 
-    /// Turns as the leader until the condition holds; false when it does not in time.
+    /// Runs turns as the leader until `condition` is true. Returns false on timeout.
     func lead(until condition: () -> Bool) -> Bool { turn(lease, until: condition) }
 
     func follow(until condition: () -> Bool) -> Bool { turn(nil, until: condition) }
@@ -94,7 +94,7 @@ private final class Hook {
             "[ $1 != claim ] || { sleep 1000 & echo $! > $DIR/child; wait; }", timeout: .milliseconds(500))
         #expect(hook.lead { hook.resignation == .claimFailed })
         #expect(hook.lead { hook.addresses.isClear })
-        // The machine's init may take a moment to bury it.
+        // The init process may take a moment to reap the child.
         let child = try #require(pid_t(hook.text("child").trimmed))
         #expect(hook.follow { !isRunning(child) })
     }
@@ -130,7 +130,7 @@ private final class Hook {
         }
     }
 
-    /// Neither gone nor a zombie that nobody has buried yet.
+    /// Returns whether the process exists and is not a zombie.
     private func isRunning(_ pid: pid_t) -> Bool {
         guard let status = try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8) else { return false }
         return !status.contains(") Z ")

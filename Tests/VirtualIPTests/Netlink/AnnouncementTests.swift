@@ -12,7 +12,7 @@ private let hardware: [UInt8] = [2, 0, 0, 0, 0, 9]
             ])
     }
 
-    /// The checksum over pseudo-header and message comes to zero (RFC 4443, section 2.3).
+    /// The checksum over the pseudo-header and the message must be zero (RFC 4443, section 2.3).
     @Test func neighbourAdvertisement() {
         let address = IPAddress("fd00::1")!
         let packet = Announcement.neighbourAdvertisement(address, hardware: hardware)

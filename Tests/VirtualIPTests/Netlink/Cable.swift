@@ -5,7 +5,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// One end of a virtual cable with the provider on it, and the other end, which listens.
+/// A veth pair with a `NetlinkProvider` on its near end and a packet socket on its far end.
 final class Cable {
     let changes: Mailbox<Void>
     let provider: NetlinkProvider
@@ -21,7 +21,7 @@ final class Cable {
         provider = try NetlinkProvider(interface: "near0", ownFence: .lease) { changes.post(()) }
     }
 
-    /// It has gone already where its far end was in a namespace that ended.
+    /// Errors are ignored, because the pair is already gone if its far end was in a namespace that has been destroyed.
     deinit { _ = try? Program.run("ip", ["link", "delete", "near0"]) }
 
     static func lay() throws {
@@ -39,12 +39,12 @@ final class Cable {
         try Program.run("ip", ["address", "show", "dev", "near0"]).output
     }
 
-    /// What the kernel gate lets in, sorted.
+    /// Returns the addresses for which the kernel gate is open, in sorted order.
     static func open() throws -> [String] {
         try sets("alive4", "alive6").flatMap { $0.matches(of: /([0-9a-f.:]+) timeout/).map { String($0.output.1) } }
     }
 
-    /// What it lets in only while that is open, sorted.
+    /// Returns the addresses that the kernel gate protects, whether open or closed, in sorted order.
     static func gated() throws -> [String] {
         try sets("virtual4", "virtual6").flatMap { set in
             let elements = set.firstMatch(of: /elements = \{([^}]*)\}/)?.output.1 ?? ""
@@ -56,13 +56,13 @@ final class Cable {
         try names.map { try Program.run("nft", ["list", "set", "netdev", KernelGate.table(of: "near0"), $0]).output }
     }
 
-    /// Takes in packets of one protocol from now on.
+    /// Starts capturing packets of one Ethernet protocol on the far end.
     func listen(_ protocolNumber: Int32) throws {
         let result = Self.withFarAddress(protocolNumber) { bind(far.raw, $0, $1) }
         guard result == 0 else { throw SystemError("bind") }
     }
 
-    /// To the near end.
+    /// Sends a packet from the far end to the near end.
     func send(_ packet: [UInt8], _ protocolNumber: Int32) throws {
         let sent = Self.withFarAddress(protocolNumber, to: [2, 0, 0, 0, 0, 1]) {
             sendto(far.raw, packet, packet.count, 0, $0, $1)
@@ -86,7 +86,7 @@ final class Cable {
         }
     }
 
-    /// The next packet that `matches`.
+    /// Waits for the next captured packet that satisfies `matches`.
     func receive(_ matches: ([UInt8]) -> Bool) throws -> [UInt8] {
         while true {
             try wait(far.raw)

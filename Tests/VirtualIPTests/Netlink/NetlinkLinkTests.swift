@@ -9,9 +9,9 @@ private let four = IPAddress("10.9.8.7")!
 private let six = IPAddress("fd00:9::7")!
 private var later: Instant { .now() + .seconds(60) }
 
-/// What becomes of the link under the addresses, and who else is on it.
+/// Tests changes to the underlying interface, and address conflicts on its link.
 extension NetlinkAsRoot {
-    /// As restarting the network does it for bonds, bridges and VLANs.
+    /// Restarting the network recreates bonds, bridges and VLANs in this way.
     @Test func anInterfaceThatIsMadeAnewIsFollowed() throws {
         let cable = try Cable()
         cable.provider.configure(addresses: [four], ports: [])
@@ -33,7 +33,7 @@ extension NetlinkAsRoot {
         _ = try cable.receive { $0.count >= 28 && Array($0[14..<18]) == four.networkBytes }
     }
 
-    /// Some kernels take the rules away with their interface, while no process of ours runs.
+    /// Some kernels delete the rules together with their interface, possibly while gwnode is not running.
     @Test func aGateWithoutRulesGetsThemAgain() throws {
         let cable = try Cable()
         let table = KernelGate.table(of: "near0")
@@ -45,7 +45,7 @@ extension NetlinkAsRoot {
         withExtendedLifetime(cable) {}
     }
 
-    /// Bonds and bridges take that of another member.
+    /// A bond or bridge can switch to the MAC address of another member.
     @Test func announcementsHaveTheHardwareAddressOfTheMoment() throws {
         let cable = try Cable()
         try Cable.ip("link", "set", "near0", "address", "02:00:00:00:00:77")
@@ -55,7 +55,7 @@ extension NetlinkAsRoot {
         #expect(Array(arp[8..<14]) == [2, 0, 0, 0, 0, 0x77])
     }
 
-    /// Another network namespace at the other end of the cable is another machine, with the same addresses.
+    /// A second network namespace at the far end of the veth pair acts as another machine with the same addresses.
     @Test func anotherMachineThatAnswersIsFound() throws {
         let cable = try Cable()
         let ends = try GuardChannel.pair()

@@ -8,7 +8,7 @@ private let six = IPAddress("fd00::5")!
 private func parse(_ bytes: [UInt8]) -> [NetlinkEvent] { bytes.withUnsafeBytes { NetlinkEvent.parse($0) } }
 
 @Suite struct NetlinkMessageTests {
-    /// RTM_NEWADDR reads the same in both directions.
+    /// RTM_NEWADDR has the same format as a request and as a notification.
     @Test func addressRoundTrip() {
         let bytes = NetlinkRequest.add(four, interface: 7, lifetimeSeconds: 3, sequence: 1)
         #expect(parse(bytes) == [.address(PresentAddress(four, prefixLength: 32, interface: 7, secondsLeft: 3))])

@@ -19,7 +19,7 @@ struct NetlinkProviderTests {
     }
 }
 
-/// Runs as root of a namespace, started by `NetlinkProviderTests`.
+/// Runs as root in a network namespace. `NetlinkProviderTests` starts it.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetlinkProviderTests"))
 struct NetlinkAsRoot {
     @Test func claimAndReleaseIPv4() throws {
@@ -61,7 +61,7 @@ struct NetlinkAsRoot {
         #expect(try !Cable.addresses().contains("10.9.8.7"))
     }
 
-    /// A virtual address that is also the machine's own, by mistake, is neither taken away nor kept from it.
+    /// A host address that is configured as a virtual address by mistake is neither removed nor gated.
     @Test(arguments: ["10.9.8.7/24", "10.9.8.7/32"])
     func theMachinesOwnAddressIsLeftAlone(address: String) throws {
         let cable = try Cable()
@@ -108,7 +108,7 @@ struct NetlinkAsRoot {
         try cable.waitForChange { cable.provider.hasCarrier }
     }
 
-    /// A node without the address's lease does not even answer who has it.
+    /// A node without a lease for the address does not even answer ARP requests or neighbour solicitations for it.
     @Test func theKernelGateOpensForTheLeaseAndClosesByItself() throws {
         let cable = try Cable()
         #expect(cable.provider.fence == .kernel)
@@ -123,7 +123,7 @@ struct NetlinkAsRoot {
         #expect(try Cable.open() == ["fd00:9::7"])
     }
 
-    /// What the kernel could only open late stays closed, and is opened for the next lease.
+    /// A timeout that the kernel could only enforce late leaves the gate closed, until the next extension opens it.
     @Test func aLeaseThatIsAsGoodAsOverOpensNothing() throws {
         let cable = try Cable()
         cable.provider.configure(addresses: [four], ports: [])
@@ -134,7 +134,7 @@ struct NetlinkAsRoot {
         #expect(try Cable.open() == ["10.9.8.7"])
     }
 
-    /// The client asks once only: what is not let in is lost.
+    /// The test sends its SYN only once, so a response proves that the SYN was buffered.
     @Test func whoAskedForAConnectionWhileTheseWereHeldBackGetsOneAfterwards() throws {
         let cable = try Cable()
         cable.provider.configure(addresses: [four], ports: [])
@@ -152,7 +152,7 @@ struct NetlinkAsRoot {
         withExtendedLifetime(listener) {}
     }
 
-    /// From 10.9.8.9:49152 to 10.9.8.7:8080.
+    /// A TCP SYN from 10.9.8.9:49152 to 10.9.8.7:8080.
     private static var requestForConnection: [UInt8] {
         var packet: [UInt8] = [0x45, 0, 0, 40, 0, 1, 0, 0, 64, 6, 0, 0, 10, 9, 8, 9] + four.networkBytes
         var segment: [UInt8] = [0xc0, 0, 0x1f, 0x90, 0, 0, 0, 1, 0, 0, 0, 0, 0x50, 0x02, 0xfa, 0xf0, 0, 0, 0, 0]
@@ -183,7 +183,7 @@ struct NetlinkAsRoot {
         withExtendedLifetime(successor) {}
     }
 
-    /// What nobody renews is gone after a few seconds, whether or not a process is left to take it off.
+    /// An address that is not renewed expires after a few seconds, even if no process is left to remove it.
     @Test func anAddressHasALifetime() throws {
         let cable = try Cable()
         try cable.provider.claim(four, until: later)
@@ -198,7 +198,7 @@ struct NetlinkAsRoot {
     }
 }
 
-/// Runs without any capability, started by `NetlinkProviderTests`.
+/// Runs without any capabilities. `NetlinkProviderTests` starts it.
 @Suite(.enabled(if: Namespace.isInside(.none), "runs inside NetlinkProviderTests"))
 struct NetlinkUnprivileged {
     @Test func theCureIsNamed() {

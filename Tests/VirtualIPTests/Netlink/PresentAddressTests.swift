@@ -20,14 +20,14 @@ import VirtualIP
         #expect(own(address("10.0.0.9", 32, for: 1)) == [])
     }
 
-    /// Clouds give addresses without a network, for ever or by DHCP.
+    /// Cloud providers assign /32 and /128 addresses, either permanently or by DHCP.
     @Test func theOnlyAddressOfAnInterfaceIsTheMachinesOwn() {
         #expect(own(address("10.0.0.1", 32)) == ["10.0.0.1"])
         #expect(own(address("10.0.0.1", 32), address("10.0.0.9", 32, for: 2)) == ["10.0.0.1"])
         #expect(own(address("10.0.0.1", 32, for: 3600), address("fe80::1", 64), address("fd00::1", 128)).count == 3)
     }
 
-    /// As another program that kept virtual addresses leaves them when it is killed.
+    /// Another program that manages virtual addresses leaves such an address behind when it is killed.
     @Test func whatIsLeftBesideTheMachinesOwnIsNot() {
         #expect(own(address("10.0.0.1", 24), address("10.0.0.9", 32)) == ["10.0.0.1"])
         #expect(own(address("10.0.0.1", 24, on: 3), address("10.0.0.9", 32)) == ["10.0.0.1", "10.0.0.9"])

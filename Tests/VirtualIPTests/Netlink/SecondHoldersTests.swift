@@ -27,7 +27,7 @@ private func at(_ milliseconds: UInt64) -> Instant { .zero + .milliseconds(milli
         #expect(holders.found == [address: other])
     }
 
-    /// A former holder's last word, repeated at once.
+    /// The replies could be the previous holder's last packet and an immediate repeat of it.
     @Test mutating func oneAnswerIsNone() {
         _ = holders.questions(at: at(1200))
         holders.heard(address, from: other, at: at(1201))

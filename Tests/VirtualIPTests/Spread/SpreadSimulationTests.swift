@@ -5,7 +5,7 @@ import Testing
 @Suite struct SpreadSimulationTests {
     private static let shards: UInt64 = 4
 
-    /// As many as the environment's `GWNODE_SEEDS` says; fewer by default where the build is slow.
+    /// The number of seeds to run, from `GWNODE_SEEDS`. The default is lower in debug builds.
     private static var seeds: UInt64 {
         getenv("GWNODE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 16 : 200)
     }

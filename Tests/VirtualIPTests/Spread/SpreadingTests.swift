@@ -7,7 +7,8 @@ private let one = IPAddress("10.0.0.100")!
 private let two = IPAddress("10.0.0.101")!
 private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
 
-/// To whom addresses go that leave a node, so that connections can go ahead, and who may hand some over.
+/// Tests which node a departing address goes to, so that its connections can be migrated first, and which nodes may
+/// hand connections over.
 @Suite struct SpreadingTests {
     private func status(leader: NodeID) -> Status {
         let recovered = RecoveredState(foundingMembership: Membership(voters: [own, first, second]))
@@ -32,7 +33,7 @@ private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         return raft
     }
 
-    /// Who resigned is silent about nothing: the leader would go by an older word.
+    /// A node that cannot hold addresses must say so explicitly, or the leader would act on its previous report.
     @Test func whoTakesPartSaysWhetherItIsWilling() {
         func wish(_ change: (inout Spreading.Conditions) -> Void) -> BorrowerWish? {
             let now = Instant.zero + .seconds(1)
@@ -112,7 +113,7 @@ private let (own, first, second) = (NodeID(1), NodeID(2), NodeID(3))
         #expect(spreading.turn(drained).departing == [one, two])
     }
 
-    /// The mover is done as soon as the address is off this machine, which can be before the leader knows.
+    /// The mover finishes as soon as the address is removed from this machine, which can be before the leader knows.
     @Test func whatWasGivenBackIsNotClaimedAgain() {
         var spreading = Spreading()
         func returned(lent: [IPAddress], deserted: Set<IPAddress> = []) -> [Right]? {

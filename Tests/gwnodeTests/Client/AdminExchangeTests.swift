@@ -6,7 +6,7 @@ import Posix
 import Testing
 import gwnode
 
-/// A server that gives one connection one prepared answer.
+/// A server that accepts one connection and sends a canned response.
 private final class OneAnswer {
     let address: HostPort
     private let thread: Thread
@@ -50,7 +50,7 @@ private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
         #expect(try AdminExchange.run(call, at: .tcp(named)).status == 200)
     }
 
-    /// Each ends in an error that says why, and soon.
+    /// Each invalid response fails promptly, with an error that gives the reason.
     @Test(arguments: [
         ("", "it closed the connection before the response was complete"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab", "it closed the connection before the response was complete"),

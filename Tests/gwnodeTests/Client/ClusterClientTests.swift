@@ -7,7 +7,7 @@ import gwnode
 private let one = AdminPlace.tcp(HostPort(host: "10.0.0.1", port: 1))
 private let two = AdminPlace.tcp(HostPort(host: "10.0.0.2", port: 2))
 
-/// Answers as it was told, node by node, and counts who was asked.
+/// A fake transport that returns a fixed result for each node and records which nodes were contacted.
 private final class Script: Sendable {
     typealias Reply = Result<AdminAnswer, AdminExchangeError>
 
@@ -46,7 +46,7 @@ private let write = AdminCall(method: .put, target: "/v1/config", timeout: .seco
         #expect(script.asked == [one, two])
     }
 
-    /// An isolated node must not speak for a cluster that works.
+    /// The status of an isolated node must not hide that the rest of the cluster works.
     @Test func aNodeWithQuorumIsBelievedFirst() throws {
         var isolated = try Sample.degraded()
         isolated.quorum = false
@@ -56,7 +56,7 @@ private let write = AdminCall(method: .put, target: "/v1/config", timeout: .seco
         #expect(try alone.client.status() == isolated)
     }
 
-    /// They would ignore what they do not know, and say that all went well.
+    /// An older node would ignore the option that it does not know, and report success.
     @Test func olderNodesAreNotAskedForWhatTheyLack() throws {
         var old = try Sample.healthy()
         old.featureLevel = nil

@@ -35,7 +35,7 @@ import gwnode
         try withDirectory { directory in
             let pipe = "\(directory)/pipe"
             try #require(mkfifo(pipe, 0o600) == 0)
-            // Open for both directions, it is there for the writer at once.
+            // Opening the FIFO with O_RDWR does not block, and gives the writer a reader immediately.
             let reader = FileDescriptor(owning: open(pipe, O_RDWR))
             try File.write([7, 8, 9], to: pipe)
             var buffer = [UInt8](repeating: 0, count: 9)

@@ -21,7 +21,6 @@ import gwnode
         #expect(try output(of: "/bin/bash", script) == expected + "\n")
     }
 
-    /// Every word of the command line is there, whichever the shell.
     @Test(arguments: ShellCompletion.allCases) func scriptsKnowAllCommands(shell: ShellCompletion) {
         let script = shell.script
         for command in CommandName.allCases {

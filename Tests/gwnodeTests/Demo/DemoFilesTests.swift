@@ -6,7 +6,7 @@ import gwnode
     private static let directory =
         "/" + #filePath.split(separator: "/").dropLast(4).joined(separator: "/") + "/cluster-configs/three-node"
 
-    /// `gwnode demo --directory DIR` writes them.
+    /// Regenerate the shipped files with `gwnode demo --directory DIR`.
     @Test func shippedFilesAreTheDemos() throws {
         let layout = DemoLayout(directory: Self.directory)
         func shipped(_ name: String) throws -> String {

@@ -2,7 +2,7 @@ import Posix
 import Testing
 import gwnode
 
-/// Node 1 leads term 3 and fails at 1 s.
+/// In all these tests, node 1 is the leader of term 3 and fails at 1 s.
 @Suite struct DrillTimelineTests {
     private static func at(_ milliseconds: UInt64) -> Instant {
         Instant(nanoseconds: 1_000_000_000 + milliseconds * 1_000_000)
@@ -42,14 +42,14 @@ import gwnode
         #expect(timeline.round == DrillRound())
     }
 
-    /// Of two that know nothing of each other the first one counts, whichever tells first.
+    /// Of two independent observations, the earlier one counts, whichever is recorded first.
     @Test mutating func theFirstOfSeveralWitnessesCounts() {
         see(20, term: 4, leader: 2, holder: 2)
         see(9, term: 4, leader: 2, holder: 2)
         #expect(timeline.round.address == .milliseconds(9))
     }
 
-    /// An answer that came between two lost requests is not yet the end of the outage.
+    /// A response between two lost requests does not end the outage.
     @Test mutating func theFirstAnswerComesAfterTheLastLoss() {
         ask(1, until: 3, isAnswered: true)
         ask(6, until: 8, isAnswered: false)
@@ -79,7 +79,7 @@ import gwnode
         #expect(!timeline.isOver(at: Self.at(700), oldestOpen: nil), "lost again")
     }
 
-    /// When no other node can be asked.
+    /// Covers the case in which no other node's status can be queried.
     @Test mutating func clientsAloneCanEndARound() {
         ask(2, until: 3, isAnswered: true)
         #expect(!timeline.isOver(at: Self.at(1000), oldestOpen: nil), "the fault may not have shown yet")

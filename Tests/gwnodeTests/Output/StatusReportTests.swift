@@ -104,7 +104,7 @@ import gwnode
         #expect(verdict.code == .success && verdict.line == "healthy")
     }
 
-    /// A node of the released program names no problems: they are judged here.
+    /// A node of an earlier release reports no problems, so the CLI evaluates them itself.
     @Test func eachTroubleDegrades() throws {
         #expect(StatusVerdict(try Sample.degraded()).problems.count == 2)
         #expect(StatusVerdict(try Sample.degraded()).code == .failure)

@@ -4,12 +4,11 @@ import TLS
 import Testing
 import gwnode
 
-/// With what a listener goes on when some of its files can not be used.
+/// Tests what a TLS listener serves when some of its files are unusable.
 @Suite struct SecuredListenerTests {
     private typealias KeyPair = TLSServerSettings.KeyPair
 
     private let tickets = TicketKeys()
-    /// By letters.
     private let made: [String: ServerCertificate]
     private let clients: ClientAuthorities
 
@@ -62,7 +61,7 @@ import gwnode
         #expect(served(fourth) == files("b") && fourth?.bridged == [])
     }
 
-    /// A certificate that could never be used keeps no other in force that is taken away.
+    /// A certificate that was never usable does not keep a removed certificate in use as its fallback.
     @Test func whatIsTakenAwayIsGone() {
         let first = secure("ab", usable: "a")
         let second = secure("cb", usable: "c", after: first)

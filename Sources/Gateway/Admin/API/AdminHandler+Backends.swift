@@ -1,8 +1,10 @@
 import Posix
 
-/// Changes of backends by name: what does not exist is answered with what it may have meant.
+/// Handles changes to individual backends. A request for an unknown upstream or backend gets a 404 that suggests a
+/// similar name.
 extension AdminHandler {
-    /// How often an edit is made again because another configuration came in between, from another node or a file.
+    /// The maximum number of attempts at an edit that keeps conflicting with configuration changes from another node or
+    /// from a file.
     private static let tries = 50
 
     func setMode(
@@ -27,7 +29,8 @@ extension AdminHandler {
         }
     }
 
-    /// Edits the text in force. Who expects no revision is not bothered with those that come in between.
+    /// Edits the source text of the active configuration. If `expected` is nil, the edit is retried after a revision
+    /// conflict instead of failing.
     func edit(
         _ edit: ConfigurationEdit, expected: [Revision]?, author: String, tries: Int = tries,
         _ respond: @escaping @Sendable (AdminResponse) -> Void

@@ -1,6 +1,5 @@
 import Posix
 
-/// What was in force and is to be again.
 extension AdminHandler {
     static func configuration(at revision: Revision?, in state: ClusterState) -> AdminResponse {
         guard let record = state.configuration(at: revision ?? state.revision) else {
@@ -19,7 +18,7 @@ extension AdminHandler {
         return .text(difference.unified(from: "revision \(old.revision)", to: "revision \(new.revision)"))
     }
 
-    /// Applies a text, unless it is the one in force.
+    /// Applies the uploaded configuration, unless its text is identical to that of the active one.
     func apply(
         _ upload: ConfigurationUpload, expected: [Revision]?, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
@@ -32,7 +31,8 @@ extension AdminHandler {
                 if let source = state.configuration?.source, source.utf8.elementsEqual(upload.source.utf8) {
                     return respond(.json(RevisionDocument(revision: state.revision.number, unchanged: true)))
                 }
-            // Whoever applies the text says what is wrong with it, or with the cluster.
+            // The state could not be read. Continue anyway, so that `services.apply` reports the problem with the text
+            // or with the cluster.
             case .failure: upload.expectedRevision = expected?.last
             }
             services.apply(upload) { result in
@@ -41,7 +41,8 @@ extension AdminHandler {
         }
     }
 
-    /// Applies an earlier text as a new revision. Unless `expected` says otherwise, only if none came in between.
+    /// Applies the text of an earlier revision as a new revision. The rollback fails if another revision is applied
+    /// concurrently, or if the active revision is not among `expected`.
     func rollBack(
         to revision: Revision?, expected: [Revision]?, author: String,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
@@ -74,7 +75,8 @@ extension AdminHandler {
         }
     }
 
-    /// Nil when one of the expected revisions is in force, or none is expected.
+    /// Returns a 412 response if the active revision is not among `expected`. Returns nil if it is, or if `expected` is
+    /// nil.
     static func refusal(_ expected: [Revision]?, in state: ClusterState) -> AdminResponse? {
         guard let expected, let last = expected.last, !expected.contains(state.revision) else { return nil }
         return response(.refused(.revisionConflict(expected: last, current: state.revision)))
@@ -97,12 +99,12 @@ extension AdminHandler {
 extension ConfigurationRecord {
     private static let restoring = ", back to "
 
-    /// How the history names who brought an earlier text back.
+    /// Returns the author string under which the history records a rollback to `revision`.
     static func author(_ author: String, restoring revision: Revision) -> String {
         "\(author)\(restoring)\(revision)"
     }
 
-    /// The revision whose text this one has again; nil for a text that was new.
+    /// The revision that this record rolled back to, or nil if the record is not a rollback.
     private var restored: Revision? {
         guard let end = author.ranges(of: Self.restoring).last?.upperBound,
             let restored = Revision(parsing: author[end...])
@@ -110,13 +112,13 @@ extension ConfigurationRecord {
         return restored < revision ? restored : nil
     }
 
-    /// What a rollback leads to: the revision before the one that made the text in force. So a second rollback goes
-    /// further back instead of undoing the first.
+    /// Returns the default target of a rollback: the revision before the one that first introduced the active text. A
+    /// second rollback therefore goes further back instead of undoing the first.
     package static func before(_ state: ClusterState) -> Revision? {
         var place = state.configuration
         while let restored = place?.restored, let record = state.configuration(at: restored) { place = record }
         guard let place else { return nil }
-        // The restored revision itself may not be kept any more; what is older than it is not either.
+        // The restored revision may have been evicted from the history, in which case all older revisions are gone too.
         let limit = place.restored ?? place.revision
         return state.history.last { $0.revision < limit && $0.source != place.source }?.revision
     }

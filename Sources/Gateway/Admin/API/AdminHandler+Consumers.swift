@@ -1,6 +1,5 @@
 import Posix
 
-/// Consumers and their keys.
 extension AdminHandler {
     func listConsumers(
         _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void
@@ -19,7 +18,8 @@ extension AdminHandler {
         }
     }
 
-    /// To hash it takes some 25 ms, for which other requests to the API can wait.
+    /// Hashes and stores a consumer's password. Hashing blocks the admin thread for about 25 ms, which is an acceptable
+    /// delay for other API requests.
     func setPassword(
         of name: String, to password: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
@@ -29,7 +29,8 @@ extension AdminHandler {
         change(name, .setPassword(hash), author: author, respond)
     }
 
-    /// Makes a key, which nobody can be told again.
+    /// Creates an API key for the consumer. Only its digest is stored, so the key appears in this response and never
+    /// again.
     func makeKey(of name: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void) {
         let secret = ConsumerSecret.random()
         let change = ConsumerChange.Change.addKey(ConsumerKey(secret, at: .now()))

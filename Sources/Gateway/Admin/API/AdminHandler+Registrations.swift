@@ -1,4 +1,3 @@
-/// Backends that register themselves.
 extension AdminHandler {
     func register(
         _ registration: Registration, as key: RegistrationKey, _ respond: @escaping @Sendable (AdminResponse) -> Void

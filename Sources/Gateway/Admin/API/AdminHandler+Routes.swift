@@ -1,7 +1,7 @@
 import Posix
 
 extension AdminHandler {
-    /// Takes a request through the configuration in force, with the backends that take requests now.
+    /// Explains how the active configuration would route `request`, given the backends that are currently usable.
     func explain(
         _ request: ExplainedRequest, _ consistency: AdminServices.Consistency,
         _ respond: @escaping @Sendable (AdminResponse) -> Void

@@ -1,14 +1,15 @@
 import Posix
 
-/// Answers requests to the admin API by way of the node's services.
+/// Handles admin API requests by calling the node's services.
 package struct AdminHandler: Sendable {
     let services: AdminServices
     private let names: Set<String>
     private let token: AdminToken?
     let edits = EditQueue()
 
-    /// `names` are host names under which clients may reach the API, in lower case. They have to show the token if
-    /// there is one.
+    /// - Parameters:
+    ///   - allowedHosts: The lowercase host names under which clients may reach the API.
+    ///   - token: The token that clients must present, if any.
     package init(services: AdminServices, names: Set<String>, token: AdminToken? = nil) {
         self.services = services
         self.names = names
@@ -17,7 +18,7 @@ package struct AdminHandler: Sendable {
 
     var needsToken: Bool { token != nil }
 
-    /// What can be said of a request before its body is read.
+    /// Decides from the request head alone whether the request is admitted, before its body is read.
     package func judge(_ head: AdminRequest) -> AdminRequestReader.Judgement {
         do throws(AdminRoute.Refused) {
             let admitted = try AdminRoute.admit(head, names: names, token: token)
@@ -27,7 +28,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Calls `respond` exactly once, at once or later and then on another thread.
+    /// Handles a request and calls `respond` exactly once, either synchronously or later on another thread.
     package func handle(_ request: AdminRequest, respond: @escaping @Sendable (AdminResponse) -> Void) {
         let respond = { @Sendable (response: AdminResponse) in
             respond(response.about(request.path).unlessKnown(request))
@@ -40,7 +41,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// To be called after `handle`, once for all the requests that had arrived.
+    /// Starts the work that `handle` has batched. Call this once after handling all requests that have arrived.
     package func begin() { services.begin() }
 
     private func serve(
@@ -145,7 +146,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Happens under the first of the conditions that is met.
+    /// Sets or deletes a key, trying each of `conditions` in turn until one is met.
     private func change(
         _ key: KeyName, to value: [UInt8]?, _ conditions: ArraySlice<KeyChange.Condition>,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
@@ -160,7 +161,6 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    /// Answers with what `make` makes of the status.
     private func answer(
         _ consistency: AdminServices.Consistency, _ respond: @escaping @Sendable (AdminResponse) -> Void,
         _ make: @escaping @Sendable (StatusDocument) -> AdminResponse
@@ -168,7 +168,8 @@ package struct AdminHandler: Sendable {
         services.status(consistency) { respond(Self.response($0, success: make)) }
     }
 
-    /// The leader follows a wish on its own; the status shows how far it is.
+    /// Returns 202 for a committed member change or leadership transfer. The leader carries it out asynchronously, and
+    /// the status shows its progress.
     private static func response(wish result: Result<Void, AdminFailure>) -> AdminResponse {
         response(result) { .json(WishDocument(accepted: true), status: 202) }
     }

@@ -1,18 +1,18 @@
 import Posix
 
-/// A request to the admin API, read in full and within its limits.
+/// An admin API request that has been read completely and is within the size limits.
 package struct AdminRequest: Sendable {
     package var method: HTTPMethod
     /// The path's segments, percent-decoded: `/v1/config` is `["v1", "config"]`.
     package var path: [String]
-    /// Percent-decoded; of a repeated name the last one counts.
+    /// The percent-decoded query parameters. If a name is repeated, the last value wins.
     package var query: [String: String]
     package var fields: Fields
     package var body: [UInt8]
-    /// Who asks: an address, or a user of this machine.
+    /// Identifies the client in the history and the journal: an IP address or a local user.
     package var author: String
 
-    /// The header fields that the API looks at.
+    /// The header fields that the admin API uses.
     package struct Fields: Sendable {
         package var host: String?
         package var authorization: String?
@@ -48,7 +48,8 @@ package struct AdminRequest: Sendable {
         self.author = author
     }
 
-    /// Splits a path at its slashes and decodes each segment; nil when an encoding is broken or not UTF-8.
+    /// Splits a path at its slashes and percent-decodes each segment. Returns nil if an escape is malformed or the
+    /// result is not UTF-8.
     package static func segments(_ path: some StringProtocol) -> [String]? {
         var segments: [String] = []
         for segment in path.split(separator: "/") {
@@ -58,7 +59,7 @@ package struct AdminRequest: Sendable {
         return segments
     }
 
-    /// Reads `a=1&b` as a query; nil when an encoding is broken or not UTF-8.
+    /// Parses a query string such as `a=1&b`. Returns nil if an escape is malformed or the result is not UTF-8.
     package static func query(_ text: some StringProtocol) -> [String: String]? {
         var query: [String: String] = [:]
         for pair in text.split(separator: "&") {

@@ -2,7 +2,8 @@ import Posix
 
 /// Conditional requests (RFC 9110, section 13).
 extension AdminResponse {
-    /// 304 without a body when the client has this already.
+    /// Returns a 304 response if the request's `If-None-Match` matches this response's entity tag, and this response
+    /// otherwise.
     func unlessKnown(_ request: AdminRequest) -> AdminResponse {
         guard status == 200, request.method == .get || request.method == .head, let entityTag,
             let known = request.fields.ifNoneMatch
@@ -14,7 +15,7 @@ extension AdminResponse {
         return response
     }
 
-    /// The elements of a list of entity tags, blanks and empty ones left out.
+    /// Splits a comma-separated list of entity tags, trimming whitespace and skipping empty elements.
     static func tags(in field: String) -> [Substring] {
         field.split(separator: ",").map { tag in
             tag.drop { $0 == " " || $0 == "\t" }.trimmingSuffix { $0 == " " || $0 == "\t" }

@@ -1,21 +1,19 @@
 import FoundationEssentials
 
-/// An answer of the admin API.
 package struct AdminResponse: Sendable {
     package var status: UInt16
     package var contentType: String
     package var body: [UInt8]
-    /// The revision of a configuration or a key, as entity tag.
+    /// The `ETag` value, which is the revision of a configuration or key in quotes.
     package var entityTag: String?
-    /// The methods that the resource has, for 405.
+    /// The `Allow` value of a 405 response.
     package var allow: String?
-    /// Set when the answer has no end: what goes on after `body`.
+    /// The subscription whose events follow `body` if this response is an event stream.
     package var stream: LiveSubscription?
-    /// What the page in the body may load and run, for `Content-Security-Policy`.
     package var contentPolicy: String?
-    /// How to authenticate, for 401.
+    /// The `WWW-Authenticate` value of a 401 response.
     package var challenge: String?
-    /// What `body` says, where it is a problem.
+    /// The problem details that `body` encodes if this is an error response.
     private var problem: ProblemDetails?
 
     package init(status: UInt16 = 200, contentType: String, body: [UInt8]) {
@@ -24,7 +22,7 @@ package struct AdminResponse: Sendable {
         self.body = body
     }
 
-    /// JSON with sorted keys, so that equal documents are equal texts.
+    /// Returns a JSON response. Keys are sorted so that equal documents produce identical bytes.
     package static func json(_ document: some Encodable, status: UInt16 = 200) -> AdminResponse {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
@@ -34,7 +32,7 @@ package struct AdminResponse: Sendable {
         return AdminResponse(status: status, contentType: "application/json", body: Array(data) + [0x0a])
     }
 
-    /// The server goes on with messages for a watcher.
+    /// Returns a response that stays open and delivers server-sent events.
     package static func stream(_ subscription: LiveSubscription) -> AdminResponse {
         var response = AdminResponse(contentType: "text/event-stream", body: [])
         response.stream = subscription
@@ -45,7 +43,7 @@ package struct AdminResponse: Sendable {
         AdminResponse(status: status, contentType: "text/plain; charset=utf-8", body: Array(text.utf8))
     }
 
-    /// A refusal for people and programs (RFC 9457): what is wrong, and what would be right.
+    /// Returns an error response with problem details (RFC 9457). `detail` says what is wrong and `hint` how to fix it.
     package static func problem(
         _ status: UInt16, _ wrong: String, right: String? = nil, problems: [String]? = nil, isRetryable: Bool = false
     ) -> AdminResponse {
@@ -61,7 +59,7 @@ package struct AdminResponse: Sendable {
         self.problem = problem
     }
 
-    /// A problem says which request it is about.
+    /// Sets the `instance` member of an error response to the request path. Other responses are returned unchanged.
     func about(_ path: [String]) -> AdminResponse {
         guard var problem else { return self }
         problem.instance = "/" + path.map(PercentEncoding.encode).joined(separator: "/")
@@ -71,7 +69,7 @@ package struct AdminResponse: Sendable {
         return response
     }
 
-    /// The standard phrase for a status that the admin API uses (RFC 9110, section 15).
+    /// Returns the reason phrase for a status code that the admin API uses (RFC 9110, section 15).
     package static func reasonPhrase(_ status: UInt16) -> String {
         switch status {
         case 200: "OK"
@@ -102,24 +100,24 @@ package struct AdminResponse: Sendable {
     }
 }
 
-/// The body of an error answer (RFC 9457, section 3), with members of our own.
+/// The body of an error response (RFC 9457, section 3), with gwnode's extension members.
 package struct ProblemDetails: Codable, Sendable {
     package var type: String
     package var title: String
     package var status: UInt16
-    /// What is wrong.
+    /// A description of the error.
     package var detail: String
-    /// What would be right.
+    /// A hint on how to fix the error.
     package var right: String?
-    /// The path that was asked for.
+    /// The path of the request that failed.
     package var instance: String?
-    /// What a validator found, one line each.
+    /// The problems that the configuration validator found, one line each.
     package var problems: [String]?
-    /// Set where nothing was changed and the same request may succeed later.
+    /// True if nothing was changed and the same request may succeed later. Absent otherwise.
     package var retryable: Bool?
 }
 
 extension ProblemDetails {
-    /// For people, in one line.
+    /// The error and its hint as one human-readable line.
     package var line: String { right.map { "\(detail); \($0)" } ?? detail }
 }

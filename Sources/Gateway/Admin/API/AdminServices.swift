@@ -1,37 +1,40 @@
 import Posix
 import Raft
 
-/// What the admin API needs of the node. All calls come from the control thread and return at once; what takes
-/// agreement of the cluster completes later, exactly once, on any thread.
+/// The node operations that the admin API depends on. They are called on the admin thread or from another operation's
+/// completion, and return immediately. Operations that need consensus call their completion later, exactly once, on any
+/// thread.
 package struct AdminServices: Sendable {
     package var status: @Sendable (Consistency, @escaping Completion<StatusDocument>) -> Void
     package var node: @Sendable () -> NodeDocument
-    /// Nil when the node can serve clients, else why not.
+    /// Returns the reason why the node cannot serve clients, or nil if it is ready.
     package var unreadiness: @Sendable () -> String?
     package var metrics: @Sendable () -> NodeMetrics
     package var live: @Sendable () -> LiveView
     package var readState: @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void
-    /// Reads a configuration's text; the lines are the validator's, none when it is good.
+    /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
+    /// valid.
     package var validate: @Sendable (_ source: String, _ name: String) -> [String]
     package var apply: @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void
     package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
-    /// Completes when the cluster has agreed on the wish, not when it is fulfilled.
+    /// Proposes a member change. Completes when the request is committed, not when the leader has carried it out.
     package var changeMember: @Sendable (MemberChange, @escaping Completion<Void>) -> Void
     package var moveLeadership: @Sendable (LeadershipMove, @escaping Completion<Void>) -> Void
-    /// Lets the installed program take the place of this process; completes when it has, or could not.
+    /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
+    /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
     package var keys: Keys
     package var registrations: Registering
     package var changeConsumer: @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
-    /// All that the nodes agree on, for a backup.
+    /// Takes a backup of the complete replicated state.
     package var snapshot: @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void
-    /// All requests that had arrived have been handed over: what of them was held back to be done together is begun.
+    /// Starts the operations that were queued for batching. Called after all requests that had arrived have been
+    /// submitted.
     package var begin: @Sendable () -> Void
 
-    /// Backends that register themselves.
     package struct Registering: Sendable {
-        /// Completes with whether it was there already and is renewed.
+        /// Adds or renews a registration. Completes with true if it already existed and was only renewed.
         package var put: @Sendable (RegistrationKey, Registration, @escaping Completion<Bool>) -> Void
         package var remove: @Sendable (RegistrationKey, @escaping Completion<Void>) -> Void
 
@@ -44,13 +47,11 @@ package struct AdminServices: Sendable {
         }
     }
 
-    /// The key space beside the configuration.
     package struct Keys: Sendable {
-        /// Nil when there is no such key.
+        /// Reads a key. Completes with nil if the key does not exist.
         package var read: @Sendable (KeyName, Consistency, @escaping Completion<KeyRecord?>) -> Void
-        /// The keys that begin with a prefix.
         package var list: @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyListing>) -> Void
-        /// Completes with the revision that the change is, nil where there was no key to delete.
+        /// Sets or deletes a key. Completes with the new revision, or with nil if there was no key to delete.
         package var change: @Sendable (KeyChange, @escaping Completion<KeyRevision?>) -> Void
 
         package init(
@@ -67,9 +68,9 @@ package struct AdminServices: Sendable {
     package typealias Completion<Value> = @Sendable (Result<Value, AdminFailure>) -> Void
 
     package enum Consistency: Equatable, Sendable {
-        /// At least as new as every change acknowledged before the request.
+        /// The read reflects every change that was acknowledged before the request.
         case linearizable
-        /// What this node has, which may be old.
+        /// The read returns this node's local state, which may be out of date.
         case stale
     }
 
@@ -113,17 +114,18 @@ package struct AdminServices: Sendable {
     }
 }
 
-/// A configuration that someone wants to be in force.
+/// A configuration that a client has submitted to be validated or applied.
 package struct ConfigurationUpload: Sendable {
     package var source: String
-    /// The file's name for the validator's lines.
+    /// The file name to show in validation messages.
     package var name: String
-    /// The revision that it replaces, nil for any.
+    /// The revision that this upload must replace, or nil to replace any revision.
     package var expectedRevision: Revision?
     package var author: String
-    /// Why, in the operator's words.
+    /// The operator's description of the change.
     package var message: String
-    /// False for a text that was in force before: what it was served with then is no mistake of this change.
+    /// False if the text was active before, as in a rollback. Problems that the text already had then do not block this
+    /// change.
     package var isNew: Bool
 
     package init(
@@ -139,10 +141,11 @@ package struct ConfigurationUpload: Sendable {
     }
 }
 
-/// A configuration that is in force now.
+/// The result of applying a configuration successfully.
 package struct AppliedConfiguration: Sendable {
     package var revision: Revision
-    /// What is allowed but probably not meant, or was wrong before.
+    /// Warnings about settings that are allowed but probably unintended, and about problems that existed before this
+    /// change.
     package var warnings: [String]
 
     package init(revision: Revision, warnings: [String] = []) {
@@ -151,15 +154,15 @@ package struct AppliedConfiguration: Sendable {
     }
 }
 
-/// Why the cluster did not do what was asked.
+/// The reason why an admin operation failed.
 package enum AdminFailure: Error, Sendable {
-    /// The validator's lines.
+    /// The configuration is invalid. The payload has one line per problem.
     case invalid([String])
     case refused(Refusal)
-    /// The node is upgraded no more than it was, and why.
+    /// The binary upgrade did not happen, for the given reason.
     case upgrade(String)
-    /// Nothing was changed; trying again later can help.
+    /// The cluster is temporarily unavailable. Nothing was changed, and a later retry may succeed.
     case unavailable(String)
-    /// The change may still take effect.
+    /// The operation timed out, but the change may still take effect.
     case timedOut
 }

@@ -1,4 +1,4 @@
-/// The body of `PUT /v1/backends/{upstream}/{address}`, and its answer.
+/// The request and response body of `PUT /v1/backends/{upstream}/{address}`.
 package struct BackendModeDocument: Codable, Sendable {
     package var mode: BackendMode
 
@@ -7,7 +7,7 @@ package struct BackendModeDocument: Codable, Sendable {
 
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.
 package struct BackendWeightDocument: Codable, Sendable, DescribedDocument {
-    /// As it is, or 1 for a new backend, unless given.
+    /// The backend's weight. If omitted, an existing backend keeps its weight and a new one gets 1.
     package var weight: Int?
 
     package init(weight: Int?) { self.weight = weight }
@@ -22,7 +22,7 @@ package struct BackendWeightDocument: Codable, Sendable, DescribedDocument {
     }
 }
 
-/// The answer of `GET /v1/backends` and `GET /v1/upstreams`.
+/// The response body of `GET /v1/backends` and `GET /v1/upstreams`.
 package struct BackendsDocument: Codable, Sendable {
     package var upstreams: [StatusDocument.Upstream]
 

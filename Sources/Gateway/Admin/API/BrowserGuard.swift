@@ -1,12 +1,13 @@
 import Posix
 
-/// Keeps web pages that the operator visits from using the admin API through the operator's browser.
+/// Prevents web pages that an operator visits from calling the admin API through the operator's browser.
 package enum BrowserGuard {
-    /// The answer to a request that must not be served, nil when it may. Two attacks are met:
-    /// - DNS rebinding, where a foreign name resolves to this machine: `Host` must be an address, `localhost` or one
-    ///   of `names`. Nil for any name, where clients have to show a token, which such a page does not know.
-    /// - Requests across sites: what browsers say in `Sec-Fetch-Site` must be nothing foreign. Those that do not say it
-    ///   name the page in `Origin`, by HTTPS when a proxy in front of the server speaks that.
+    /// Returns a 403 response if the request must not be served, and nil otherwise. This defends against two attacks:
+    /// - DNS rebinding, where an attacker's name resolves to this machine. `Host` must be an IP address, `localhost` or
+    ///   one of `allowedHosts`. Pass nil to allow any host when clients must present a token, which an attacker's page
+    ///   does not know.
+    /// - Cross-site requests. `Sec-Fetch-Site` must be `same-origin` or `none`. For browsers that do not send it,
+    ///   `Origin` must match `Host`. Its scheme may be HTTPS because a proxy in front of the server can terminate TLS.
     package static func refusal(of fields: AdminRequest.Fields, names: Set<String>?) -> AdminResponse? {
         guard let host = fields.host else {
             return .problem(403, "the Host header is missing", right: "send the node's address in it")

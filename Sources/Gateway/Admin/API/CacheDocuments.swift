@@ -1,6 +1,7 @@
-/// The body of `POST /v1/cache/purge`: exactly one of the keys.
+/// The body of `POST /v1/cache/purge`. Exactly one of its properties must be set.
 package struct CachePurgeDocument: Codable, Equatable, Sendable {
-    /// A path, with all below it, or a URL whose host alone counts.
+    /// The path to purge, including everything below it. A full URL limits the purge to its host, ignoring scheme and
+    /// port.
     package var path: String?
     package var tag: String?
     package var all: Bool?
@@ -13,7 +14,7 @@ package struct CachePurgeDocument: Codable, Equatable, Sendable {
 
     static let form = "{\"path\": \"/images\"}, {\"tag\": \"news\"} or {\"all\": true}"
 
-    /// Nil where it is none.
+    /// The purge that this document describes, or nil if the document is invalid.
     package var purge: CachePurge? {
         switch (path, tag, all) {
         case (let path?, nil, nil): CachePurge(path: path)
@@ -25,13 +26,13 @@ package struct CachePurgeDocument: Codable, Equatable, Sendable {
 }
 
 extension CachePurge {
-    /// - Parameter text: as `/images` or `https://example.org/images`.
+    /// - Parameter text: A path such as `/images` or a URL such as `https://example.org/images`.
     fileprivate init?(path text: String) {
         var (path, host) = (text[...], String?.none)
         if let scheme = text.firstRange(of: "://") {
             let rest = text[scheme.upperBound...]
             let end = rest.firstIndex(of: "/") ?? rest.endIndex
-            // Without the port, as clients name a host with any.
+            // Drop the port, because clients may address the same host on any port.
             host = String(rest[..<end].prefix { $0 != ":" }).lowercased()
             path = end == rest.endIndex ? "/" : rest[end...]
         }

@@ -1,9 +1,9 @@
-/// A change of one place in the text of the configuration.
+/// An edit of a single setting in the configuration's source text.
 package enum ConfigurationEdit: Sendable {
     case backend(BackendEdit)
     case routeWeight(RouteWeightEdit)
 
-    /// The text with the change made; nil when it says so already.
+    /// Returns `source` with the edit applied, or nil if the edit changes nothing.
     func applied(to source: String) throws(AdminRoute.Refused) -> String? {
         switch self {
         case .backend(let edit):

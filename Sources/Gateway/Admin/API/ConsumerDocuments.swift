@@ -1,11 +1,11 @@
 import Posix
 
-/// The answer of `GET /v1/consumers`, by name.
+/// The response body of `GET /v1/consumers`, sorted by consumer name.
 package struct ConsumersDocument: Codable, Sendable {
     package struct Key: Codable, Sendable {
-        /// How it begins; the rest is kept nowhere.
+        /// The first characters of the API key. The rest of the key is never stored.
         package var id: String
-        /// RFC 3339.
+        /// The time at which the key was created, in RFC 3339 format.
         package var createdAt: String
     }
 
@@ -28,9 +28,9 @@ package struct ConsumersDocument: Codable, Sendable {
     }
 }
 
-/// The body of `PUT /v1/consumers/{consumer}`, and its answer.
+/// The body of `PUT /v1/consumers/{consumer}`.
 package struct ConsumerDocument: Codable, Sendable, DescribedDocument {
-    /// None unless given.
+    /// The groups that the consumer belongs to. The default is none.
     package var groups: [String]?
 
     package init(groups: [String]?) { self.groups = groups }
@@ -61,9 +61,9 @@ package struct PasswordDocument: Codable, Sendable, DescribedDocument {
     }
 }
 
-/// The answer of `POST /v1/consumers/{consumer}/keys`.
+/// The response body of `POST /v1/consumers/{consumer}/keys`.
 package struct NewKeyDocument: Codable, Sendable {
     package var id: String
-    /// Told this once.
+    /// The complete API key, which is revealed only in this response.
     package var key: String
 }

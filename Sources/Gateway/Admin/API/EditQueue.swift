@@ -1,8 +1,8 @@
 import Posix
 import Synchronization
 
-/// Lets edits of the configuration begin one after the other: at the same time, each would refuse the others' revision.
-/// No longer than the server has connections.
+/// Serializes configuration edits, because concurrent edits would fail with revision conflicts. The length of the queue
+/// is bounded by the number of admin connections.
 final class EditQueue: Sendable {
     typealias Edit = @Sendable (_ done: @escaping @Sendable () -> Void) -> Void
 

@@ -1,11 +1,11 @@
 import Posix
 
-/// The answer of `GET /v1/config/history`: newest first, with the one in force at the head.
+/// The response body of `GET /v1/config/history`. Revisions are listed newest first, starting with the active one.
 package struct HistoryDocument: Codable, Sendable {
     package struct Entry: Codable, Sendable {
         package var revision: UInt64
         package var author: String
-        /// Why, in the words of who applied it; absent where nothing was said.
+        /// The operator's description of the change. Absent if none was given.
         package var message: String?
         package var at: String
         package var bytes: Int
@@ -27,35 +27,35 @@ package struct HistoryDocument: Codable, Sendable {
 
 /// The body of `POST /v1/config/rollback`.
 package struct RollbackDocument: Codable, Sendable {
-    /// Whose text is wanted back; the one before that in force unless given.
+    /// The revision to restore. The default is the revision before the active one.
     package var revision: UInt64?
 
     package init(revision: UInt64?) { self.revision = revision }
 }
 
-/// The answer of `POST /v1/config/rollback`.
+/// The response body of `POST /v1/config/rollback`.
 package struct RestoredDocument: Codable, Sendable {
-    /// The new revision, which is in force now.
+    /// The new revision, which is now active.
     package var revision: UInt64
-    /// The one that has the same text.
+    /// The earlier revision whose text was restored.
     package var restored: UInt64
-    /// True when that text was in force already, so that there is no new revision; else absent.
+    /// True if the restored text was already active, so that no revision was created. Absent otherwise.
     package var unchanged: Bool?
 }
 
-/// The answer of `GET /v1/events`: the last things that happened to the cluster, oldest first.
+/// The response body of `GET /v1/events`: the most recent cluster events, oldest first.
 package struct EventsDocument: Codable, Sendable {
     package struct Event: Codable, Sendable {
         package var sequence: UInt64
         package var at: String
-        /// For programs, such as `leader-elected`.
+        /// The machine-readable event type, such as `leader-elected`.
         package var kind: String
-        /// For people.
+        /// The human-readable description of the event.
         package var text: String
     }
 
     package var events: [Event]
-    /// What a reader passes as `after` next time.
+    /// The latest sequence number. A client passes it as `after` in its next request.
     package var last: UInt64
 
     package init(_ journal: Journal, after: UInt64) {

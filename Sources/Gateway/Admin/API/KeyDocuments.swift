@@ -1,19 +1,19 @@
 import Posix
 
-/// The answer of `GET /v1/keys`.
+/// The response body of `GET /v1/keys`.
 package struct KeysDocument: Codable, Sendable {
-    /// Of the key space: that of the last change to any key.
+    /// The revision of the key-value store, which is that of the last change to any key.
     package var revision: UInt64
-    /// By name.
+    /// The matching keys, sorted by name.
     package var keys: [Key]
 
     package struct Key: Codable, Sendable {
         package var key: String
-        /// Of the key's last change.
+        /// The revision of the last change to this key.
         package var revision: UInt64
-        /// Of the value.
+        /// The size of the value.
         package var bytes: Int
-        /// RFC 3339, by the clock of the node that was asked for the change.
+        /// The time of the last change in RFC 3339 format, by the clock of the node that received the request.
         package var changedAt: String
     }
 
@@ -28,7 +28,7 @@ package struct KeysDocument: Codable, Sendable {
 }
 
 extension AdminResponse {
-    /// The bytes that are kept under a key, as they were put there.
+    /// Returns the stored value of a key verbatim, or a 404 response if `record` is nil.
     static func value(of key: KeyName, _ record: KeyRecord?) -> AdminResponse {
         guard let record else { return .problem(404, "there is no key \(key)") }
         var response = AdminResponse(contentType: "application/octet-stream", body: record.value)
@@ -36,10 +36,11 @@ extension AdminResponse {
         return response
     }
 
-    /// `revision` is what the change came to be, nil where there was no key to delete.
+    /// Returns the response to a key change. `revision` is the resulting revision, or nil if there was no key to
+    /// delete.
     static func changed(_ key: KeyName, _ revision: KeyRevision?, isDeletion: Bool) -> AdminResponse {
         guard let revision else { return .problem(404, "there is no key \(key)") }
-        // Without the encoder, which would take longer than everything else that the node does for a change.
+        // Build the JSON by hand, because `JSONEncoder` would take longer than all other work for the change.
         let body = Array("{\"revision\": \(revision)}\n".utf8)
         var response = AdminResponse(contentType: "application/json", body: body)
         if !isDeletion { response.entityTag = "\"\(revision)\"" }
@@ -47,7 +48,7 @@ extension AdminResponse {
     }
 }
 
-/// The answer of `PUT` and `DELETE /v1/keys/{key}`.
+/// The response body of `PUT` and `DELETE /v1/keys/{key}`.
 package struct KeyRevisionDocument: Codable, Sendable {
     package var revision: UInt64
 }

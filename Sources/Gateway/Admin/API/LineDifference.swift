@@ -1,7 +1,7 @@
-/// What differs between two texts, line by line.
+/// A line-by-line diff of two texts.
 ///
-/// The shortest script of edits (E. Myers, "An O(ND) Difference Algorithm and Its Variations", 1986), as long as it has
-/// at most `maximumEdits` of them; texts that differ more are shown as replaced from the first difference to the last.
+/// The diff is the shortest edit script (E. Myers, "An O(ND) Difference Algorithm and Its Variations", 1986) if that
+/// has at most `maximumEdits` edits. Otherwise everything from the first difference to the last is shown as replaced.
 package struct LineDifference: Sendable {
     package enum Line: Equatable, Sendable {
         case kept(Substring)
@@ -9,7 +9,7 @@ package struct LineDifference: Sendable {
         case added(Substring)
     }
 
-    /// Bounds time and memory: its square is what the search may take.
+    /// Bounds the search, whose time and memory grow with the square of the number of edits.
     package static let maximumEdits = 1000
 
     package private(set) var lines: [Line]
@@ -33,7 +33,8 @@ package struct LineDifference: Sendable {
         }
     }
 
-    /// Without their ends: an editor may write others than those of the text that it was given.
+    /// Splits `text` into lines and drops the line endings, because an editor may have changed them between LF and
+    /// CRLF.
     private static func split(_ text: String) -> [Substring] {
         var lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" }
         if lines.last?.isEmpty == true { lines.removeLast() }
@@ -47,7 +48,8 @@ package struct LineDifference: Sendable {
         return trace(furthest, old, new)
     }
 
-    /// For each number of edits, how far along `old` each diagonal reaches with them; nil with too many edits.
+    /// Runs the forward pass of Myers' algorithm. Returns, for each number of edits, the furthest index in `old` that
+    /// each diagonal reaches, or nil if more than `maximumEdits` edits are needed.
     private static func search(_ old: [Substring], _ new: [Substring]) -> [[Int]]? {
         var reached: [[Int]] = []
         for edits in 0...min(old.count + new.count, maximumEdits) {
@@ -63,8 +65,8 @@ package struct LineDifference: Sendable {
         return nil
     }
 
-    /// The last edit of the best way onto a diagonal, from the row of one edit less: an added line comes from the
-    /// diagonal above, a removed one from the diagonal below.
+    /// Returns the last edit on the furthest-reaching path to `diagonal`, given the row for one edit fewer. An
+    /// insertion comes from the diagonal above, and a deletion from the diagonal below.
     private static func step(onto diagonal: Int, _ row: [Int]) -> (x: Int, isAddition: Bool) {
         let edits = row.count / 2
         func x(_ diagonal: Int) -> Int? { abs(diagonal) <= edits ? row[diagonal + edits] : nil }
@@ -102,13 +104,13 @@ package struct LineDifference: Sendable {
 extension LineDifference {
     private static let contextLines = 3
 
-    /// As `diff -u` prints it; empty when nothing differs.
+    /// Returns the diff in the format of `diff -u`, or an empty string if the texts are equal.
     package func unified(from oldName: String, to newName: String) -> String {
         if isEmpty { return "" }
         var text = "--- \(oldName)\n+++ \(newName)\n"
         var (oldLine, newLine, next) = (1, 1, 0)
         for hunk in hunks() {
-            // Between hunks there are kept lines alone.
+            // All lines between two hunks are unchanged.
             oldLine += hunk.lowerBound - next
             newLine += hunk.lowerBound - next
             next = hunk.upperBound
@@ -120,7 +122,7 @@ extension LineDifference {
         return text
     }
 
-    /// Changed lines with their context, joined where they touch.
+    /// Returns the ranges of changed lines with their context, merging ranges that touch.
     private func hunks() -> [Range<Int>] {
         var hunks: [Range<Int>] = []
         for (index, line) in lines.enumerated() {

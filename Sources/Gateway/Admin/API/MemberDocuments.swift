@@ -1,4 +1,4 @@
-/// The answer of `GET /v1/members`.
+/// The response body of `GET /v1/members`.
 package struct MembersDocument: Codable, Sendable {
     package var members: [StatusDocument.Node]
 
@@ -8,10 +8,10 @@ package struct MembersDocument: Codable, Sendable {
 /// The body of `PUT /v1/members/{id}`.
 package struct NewMemberDocument: Codable, Equatable, Sendable {
     package var name: String
-    /// `HOST:PORT`, as the other nodes reach it.
+    /// The `HOST:PORT` at which other nodes reach the new member for Raft.
     package var raft: String
     package var admin: String
-    /// Whether it shall vote once it has caught up.
+    /// Whether the new member becomes a voter once it has caught up.
     package var votes: Bool
 
     package init(name: String, raft: String, admin: String, votes: Bool) {
@@ -24,15 +24,15 @@ package struct NewMemberDocument: Codable, Equatable, Sendable {
 
 /// The body of `POST /v1/leader/transfer`.
 package struct LeadershipMoveDocument: Codable, Sendable {
-    /// The id of the node that shall lead; null or absent: the voter that is closest behind.
+    /// The ID of the node that should become leader. If null or absent, the most up-to-date voter is chosen.
     package var to: UInt64?
 
     package init(to: UInt64?) { self.to = to }
 }
 
-/// The answer of `GET /v1/leader`.
+/// The response body of `GET /v1/leader`.
 package struct LeaderDocument: Codable, Sendable {
-    /// The id of the leader that the answering node knows.
+    /// The ID of the leader, as far as the responding node knows.
     @NullIfAbsent package var leader: UInt64?
     @NullIfAbsent package var name: String?
     package var term: UInt64
@@ -44,7 +44,8 @@ package struct LeaderDocument: Codable, Sendable {
     }
 }
 
-/// The answer to a change of members or of the leader: agreed on, and followed by the leader from now on.
+/// Acknowledges that a change was committed. For a member change or leadership transfer, the leader carries it out
+/// afterwards.
 package struct WishDocument: Codable, Sendable {
     package var accepted: Bool
 }

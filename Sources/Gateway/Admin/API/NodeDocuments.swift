@@ -1,4 +1,4 @@
-/// The answer of `GET /v1/node`.
+/// The response body of `GET /v1/node`.
 package struct NodeDocument: Codable, Sendable {
     package var id: UInt64
     package var name: String
@@ -17,20 +17,19 @@ package struct NodeDocument: Codable, Sendable {
     }
 }
 
-/// The answer of `POST /v1/node/upgrade`.
+/// The response body of `POST /v1/node/upgrade`.
 package struct UpgradeDocument: Codable, Sendable {
-    /// The version that ran before.
+    /// The version that ran before the upgrade.
     package var from: String
-    /// The version that runs now.
+    /// The version that runs after the upgrade.
     package var to: String
-    /// Of the process that has taken over.
     package var pid: Int32
-    /// Between the last moment at which the former process took part in consensus and the first at which the new one did
-    /// and served.
+    /// The time from when the old process stopped taking part in consensus until the new process took part and served
+    /// clients.
     package var pauseMilliseconds: Double
-    /// Connections of clients that rested, or came to, and went on in the new process.
+    /// The number of client connections that were or became idle and moved to the new process.
     package var connectionsHandedOver: Int
-    /// Connections that the former process serves to their end.
+    /// The number of connections that the old process keeps serving until they close.
     package var connectionsLeft: Int
 
     package init(
@@ -46,10 +45,10 @@ package struct UpgradeDocument: Codable, Sendable {
     }
 }
 
-/// The answer of `GET /v1/version`.
+/// The response body of `GET /v1/version`.
 package struct VersionDocument: Codable, Sendable {
     package var version: String
-    /// The first part of the API's paths.
+    /// The API version, which is the first segment of the API's paths.
     package var api: String
 
     init(_ node: NodeDocument) {

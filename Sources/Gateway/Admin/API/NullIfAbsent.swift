@@ -1,4 +1,4 @@
-/// Writes nil as `null`, where the synthesised coding would leave the key out.
+/// Encodes nil as `null`, whereas the synthesized `Codable` conformance would omit the key.
 @propertyWrapper
 package struct NullIfAbsent<Value: Codable & Hashable & Sendable>: Codable, Hashable, Sendable {
     package var wrappedValue: Value?

@@ -3,9 +3,9 @@ import Posix
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
 package struct RegistrationDocument: Codable, Sendable, DescribedDocument {
     package var address: String
-    /// For which it stays without a renewal.
+    /// How long the registration lasts unless it is renewed.
     package var ttlSeconds: Int
-    /// 1 unless given.
+    /// The backend's load-balancing weight. The default is 1.
     package var weight: Int?
 
     package init(_ registration: Registration) {
@@ -33,13 +33,13 @@ package struct RegistrationDocument: Codable, Sendable, DescribedDocument {
     }
 }
 
-/// The answer to a registration.
+/// The response body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
 package struct RegisteredDocument: Codable, Sendable {
     package var id: String
     package var address: String
     package var ttlSeconds: Int
     package var weight: Int
-    /// Whether it was there already, so that nothing but its time has changed.
+    /// Whether the registration already existed, so that only its expiry was extended.
     package var renewed: Bool
 
     init(_ id: String, _ registration: Registration, renewed: Bool) {
@@ -51,7 +51,7 @@ package struct RegisteredDocument: Codable, Sendable {
     }
 }
 
-/// The answer of `GET /v1/upstreams/{upstream}/registrations`, by id.
+/// The response body of `GET /v1/upstreams/{upstream}/registrations`, sorted by ID.
 package struct RegistrationsDocument: Codable, Sendable {
     package struct Entry: Codable, Sendable {
         package var id: String

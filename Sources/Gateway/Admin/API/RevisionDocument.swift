@@ -1,10 +1,11 @@
-/// The answer of `PUT /v1/config`.
+/// The response body of `PUT /v1/config`.
 package struct RevisionDocument: Codable, Sendable {
-    /// The revision now in force; null when the text was only validated.
+    /// The revision that is now active, or null if the configuration was only validated.
     @NullIfAbsent package var revision: UInt64?
-    /// True when the same text was in force already, so that there is no new revision; else absent.
+    /// True if the same text was already active, so that no revision was created. Absent otherwise.
     package var unchanged: Bool?
-    /// What is allowed but probably not meant, or was wrong before; absent where there is nothing.
+    /// Warnings about settings that are allowed but probably unintended, and about problems that existed before this
+    /// change. Absent if there are none.
     package var warnings: [String]?
 
     package init(revision: UInt64?, unchanged: Bool? = nil, warnings: [String] = []) {

@@ -2,7 +2,7 @@ import Glibc
 import Posix
 import TLS
 
-/// One client of the admin API: its socket, what was read and not yet understood, what is left to write.
+/// A client connection to the admin API, with its socket, unparsed input and pending output.
 package final class AdminConnection {
     package enum Step {
         case waits
@@ -14,14 +14,14 @@ package final class AdminConnection {
         case reading
         case answering
         case writing
-        /// The answer goes on without end.
+        /// The response is an event stream, which stays open indefinitely.
         case streaming
-        /// The answer is sent; what the client still sends is thrown away until it closes.
+        /// Lingering close: the response has been sent, and further input is discarded until the client closes.
         case lingering
         case closed
     }
 
-    /// What the client is to send next.
+    /// The part of a request that the connection is waiting for, which determines the read timeout.
     private enum Awaited {
         case request
         case restOfHead
@@ -41,16 +41,17 @@ package final class AdminConnection {
     private let origin: IPAddress?
     private var reader: AdminRequestReader
     private var phase = Phase.reading
-    /// Begins as if inside a request: who connects and sends nothing is not kept as long as one that came back.
+    /// The part of the request that is expected next. A new connection starts as if in the middle of a head, so that a
+    /// client that connects and sends nothing gets the head timeout instead of the longer idle timeout.
     private var awaited = Awaited.restOfHead
     private var output: [UInt8] = []
     private var written = 0
     private var closesAfterAnswer = false
     private var answersHead = false
     private var peerHasEnded = false
-    /// Since when there is nothing to answer.
+    /// The time at which the connection was accepted or finished its last response.
     private var restsSince: Instant
-    /// When `expire` is due.
+    /// The time at which `expire` must be called.
     package private(set) var deadline: Instant
 
     package init(
@@ -65,7 +66,7 @@ package final class AdminConnection {
         deadline = now + AdminLimits.headTime
     }
 
-    /// What speaks for and against keeping it when there is no room.
+    /// The properties that decide whether this connection is evicted when the server is full.
     package var guest: AdminPlaces.Guest {
         let rests =
             switch phase {
@@ -76,7 +77,7 @@ package final class AdminConnection {
             origin: origin, isKnown: reader.isKnown || socket.member != nil, restsSince: rests ? restsSince : nil)
     }
 
-    /// Goes on until there is nothing to do without waiting.
+    /// Reads and writes until the socket would block, a request is complete, or the connection must be closed.
     package func advance(_ fields: borrowing FieldTable, at now: Instant) -> Step {
         while true {
             switch phase {
@@ -99,13 +100,14 @@ package final class AdminConnection {
         }
     }
 
-    /// Queues the answer to the request that `advance` asked for.
+    /// Queues the response to the request that `advance` returned.
     package func answer(_ response: AdminResponse, at now: Instant) {
         guard phase == .answering else { return }
         queue(response, at: now)
     }
 
-    /// Sends the head of an answer that `stream` then goes on with. HEAD gets no more than that.
+    /// Sends the head of an event stream response. The body follows through `stream`, except for a HEAD request, which
+    /// gets only the head.
     package func beginStream(_ response: AdminResponse, at now: Instant) {
         guard phase == .answering else { return }
         closesAfterAnswer = true
@@ -115,10 +117,9 @@ package final class AdminConnection {
         stream(response.message(isPersistent: false, isForHead: false), at: now)
     }
 
-    /// Whether `stream` has somebody to send to.
     package var isStreaming: Bool { phase == .streaming }
 
-    /// Sends on, or closes if the client is too far behind.
+    /// Appends `bytes` to the event stream, or closes the connection if the client has fallen too far behind.
     package func stream(_ bytes: [UInt8], at now: Instant) {
         guard phase == .streaming, !bytes.isEmpty else { return }
         guard output.count - written + bytes.count <= AdminLimits.streamBytes else {
@@ -130,7 +131,8 @@ package final class AdminConnection {
         flush(at: now)
     }
 
-    /// Keeps what can not be sent now. The deadline is that of the client while something waits for it, else ours.
+    /// Sends buffered stream output and retains whatever would block. While output is pending, the deadline is the
+    /// client's write timeout. Otherwise it is the time of the next heartbeat.
     private func flush(at now: Instant) {
         let waited = written < output.count
         _ = socket.flush()
@@ -153,7 +155,7 @@ package final class AdminConnection {
         if waited { deadline = now + AdminLimits.streamSilence }
     }
 
-    /// The deadline has passed.
+    /// Handles an expired deadline by sending a timeout response or a stream heartbeat, or by closing the connection.
     package func expire(at now: Instant) {
         switch phase {
         case .reading where reader.isInsideRequest:
@@ -170,7 +172,7 @@ package final class AdminConnection {
         }
     }
 
-    /// Nil when the phase has changed and there is more to do.
+    /// Parses buffered input and reads more if necessary. Returns nil if `advance` can continue without waiting.
     private func read(_ fields: borrowing FieldTable, at now: Instant) -> Step? {
         switch reader.next(fields) {
         case .request(let request, let isPersistent):
@@ -185,8 +187,8 @@ package final class AdminConnection {
             queue(response, at: now)
             return nil
         case .wantsContinue:
-            // Sent at the start of an exchange, these few bytes fit into an empty socket buffer; a client that does
-            // not get them sends its body after a while all the same.
+            // The result can be ignored. The socket buffer is empty at the start of an exchange, so these few bytes
+            // fit, and a client that does not get them sends its body after a delay anyway.
             _ = socket.send(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)[...])
         case .needsMore:
             break
@@ -199,7 +201,7 @@ package final class AdminConnection {
         return receive() ? nil : .waits
     }
 
-    /// Gives each part of a request its own deadline, counted from the part's first byte.
+    /// Gives each part of a request its own deadline, counted from when that part starts.
     private func noteProgress(at now: Instant) {
         let next: Awaited = reader.isInsideBody ? .restOfBody : reader.isInsideRequest ? .restOfHead : awaited
         guard next != awaited else { return }
@@ -207,7 +209,7 @@ package final class AdminConnection {
         deadline = now + next.time
     }
 
-    /// False when there is nothing to read now.
+    /// Reads from the socket. Returns false if the read would block.
     private func receive() -> Bool {
         let isKnown = socket.member != nil
         let received = socket.receive { reader.append($0) }
@@ -228,7 +230,7 @@ package final class AdminConnection {
         deadline = now + AdminLimits.writeTime
     }
 
-    /// False when it has to wait, or the connection has failed.
+    /// Writes the queued response. Returns false if the write would block or the connection has failed.
     private func write(at now: Instant) -> Bool {
         while written < output.count {
             let count = socket.send(output[written...])
@@ -257,7 +259,7 @@ package final class AdminConnection {
         return true
     }
 
-    /// A watcher has nothing more to say: whatever comes ends its stream.
+    /// Closes an event stream on any input, end of file or error, because a subscriber has nothing more to send.
     private func noticeEnd() {
         switch socket.receive({ _ in }) {
         case .waits: break

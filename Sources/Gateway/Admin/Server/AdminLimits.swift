@@ -1,36 +1,36 @@
 import Posix
 
-/// Bounds on what clients of the admin API may take.
 package enum AdminLimits {
-    /// Connections at a time; for the next one another is closed that is not at work.
+    /// The maximum number of open connections. At this limit, an idle or unauthenticated connection is evicted for each
+    /// new one.
     package static let connections = 256
-    /// Of them, those that have not shown yet what the server asks for: the others are kept for who has.
+    /// The maximum number of connections that have not authenticated yet. The rest of `maxConnections` is reserved for
+    /// authenticated clients.
     package static let strangers = 192
-    /// Of a request's head.
     package static let headBytes = 16 << 10
-    /// Of a request's body: a configuration of the largest size that can be replicated.
+    /// The maximum size of a request body, which is that of the largest configuration that can be replicated.
     package static let bodyBytes = Command.Limit.sourceBytes
-    /// From the first byte of a request, or the accept, to the end of its head.
+    /// The time allowed from the accept, or from the first byte of a later request, to the end of the request head.
     package static let headTime = Nanoseconds.seconds(10)
-    /// From the end of the head to the end of the body.
+    /// The time allowed from the end of a request's head to the end of its body.
     package static let bodyTime = Nanoseconds.seconds(30)
-    /// Between two requests.
     package static let idleTime = Nanoseconds.seconds(60)
-    /// For the node's own work on a request.
+    /// The time allowed for the node to process a request.
     package static let answerTime = Nanoseconds.seconds(30)
-    /// For the client to take the response.
+    /// The time allowed for the client to read a response.
     package static let writeTime = Nanoseconds.seconds(30)
-    /// After an answer that ends the connection, for the client to close: a reset before could lose the answer.
+    /// How long to wait for the client to close after the last response. Closing earlier could send a TCP reset that
+    /// discards the response.
     package static let lingerTime = Nanoseconds.seconds(2)
-    /// Without descriptors for another connection.
+    /// How long to stop accepting after an error, such as running out of file descriptors.
     package static let acceptPause = Nanoseconds.milliseconds(100)
-    /// Watchers at a time; more are refused.
     package static let streams = 32
-    /// Kept for a watcher that does not read; one with more is dropped. The beginning of a stream has room in it.
+    /// The maximum unsent output for one subscriber, beyond which it is disconnected. The initial messages of a stream
+    /// fit within this limit.
     package static let streamBytes = 4 << 20
-    /// Without a message, a sign of life is sent.
+    /// An event stream sends a heartbeat after this long without a message.
     package static let streamSilence = Nanoseconds.seconds(10)
-    /// Between two rounds of messages; a change after a quiet time is told at once.
+    /// The minimum time between two batches of stream messages. A change after a quiet period is sent immediately.
     package static let streamPause = Nanoseconds.milliseconds(100)
     package static let receiveBytes = 16 << 10
 }

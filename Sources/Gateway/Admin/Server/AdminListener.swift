@@ -1,13 +1,12 @@
 import Glibc
 import Posix
 
-/// The listening socket of an admin server.
 final class AdminListener: Sendable {
-    /// With the port that the kernel chose if 0 was asked for.
+    /// The address that the socket listens on. If port 0 was requested, this has the port that the kernel chose.
     let endpoint: AdminPlace
     private let socket: FileDescriptor
 
-    /// `inherited`: a socket that listens there already.
+    /// - Parameter inherited: A socket that already listens on `endpoint`, to be used instead of a new one.
     init(
         _ endpoint: AdminPlace, _ rights: AdminSocketRights, inheriting inherited: Int32? = nil
     ) throws(AdminServerError) {
@@ -33,15 +32,14 @@ final class AdminListener: Sendable {
 
     var descriptor: Int32 { socket.raw }
 
-    /// Who is at the other end.
     struct Peer {
-        /// For people.
+        /// The human-readable name of the client: its IP address or local user name.
         var author = ""
-        /// Nil for users of this machine.
+        /// The client's IPv4 address or IPv6 /64, or nil for a local user on the Unix socket.
         var origin: IPAddress?
     }
 
-    /// Takes one waiting connection, nil when there is none.
+    /// Accepts one pending connection, or returns nil if there is none.
     func accept(_ client: inout Peer) throws(SystemError) -> FileDescriptor? {
         switch endpoint {
         case .tcp:
@@ -56,15 +54,15 @@ final class AdminListener: Sendable {
         }
     }
 
-    /// Another process has a copy. This process may still have connections to finish when the node starts again, and must not
-    /// occupy the address until then.
+    /// Drops this process's reference to the listening socket after another process has received a copy. This process
+    /// may still be draining connections when the node restarts, and must not keep the address bound.
     func leave() {
         let nothing = FileDescriptor(owning: open("/dev/null", O_RDONLY | O_CLOEXEC))
         _ = dup2(nothing.raw, socket.raw)
         _ = fcntl(socket.raw, F_SETFD, FD_CLOEXEC)
     }
 
-    /// Nobody finds the way to a socket that is not served any more.
+    /// Unlinks the Unix socket file, so that clients do not find a socket that is no longer served.
     func remove() {
         switch endpoint {
         case .tcp: break

@@ -2,19 +2,20 @@ import Glibc
 import Posix
 import TLS
 
-/// The admin server's thread: waits for connections, requests and finished answers, and never for anything else.
-/// Made by one thread and then used by its own alone.
+/// The event loop of the admin server. It blocks only in the poller, waiting for connections, requests and completed
+/// responses. It is created on one thread and afterwards used only by the admin thread.
 final class AdminLoop: @unchecked Sendable {
     enum Event: Sendable {
         case answer(connection: UInt64, AdminResponse)
-        /// There may be something new for watchers.
+        /// There may be changes to publish to event stream subscribers.
         case news
-        /// Another process accepts connections from now on.
+        /// The new process of an upgrade accepts connections from now on.
         case leave
         case stop
     }
 
-    /// An answer for each connection, the stop, and answers to connections that are gone.
+    /// The mailbox must hold one response per connection, the stop event, and late responses for connections that have
+    /// closed.
     static let mailboxCapacity = 2 * AdminLimits.connections
 
     private enum Token {
@@ -32,7 +33,7 @@ final class AdminLoop: @unchecked Sendable {
     private let fields = FieldTable()
     private var connections: [UInt64: AdminConnection] = [:]
     private var nextToken = Token.firstConnection
-    /// Set while no connections are accepted, with the time to begin again at the latest.
+    /// The latest time at which to resume accepting connections, or nil if accepting is not paused.
     private var acceptPausedUntil: Instant?
     private var isLeft = false
     private var isStopping = false
@@ -149,12 +150,11 @@ final class AdminLoop: @unchecked Sendable {
         try? poller.modify(listener.descriptor, .read, token: Token.listener)
     }
 
-    /// Goes on with a connection as far as it gets without waiting.
     private func advance(_ connection: AdminConnection, _ token: UInt64, at now: Instant) {
         while true {
             switch connection.advance(fields, at: now) {
             case .waits:
-                // Who is at rest again can make room.
+                // The connection may be idle again and thus evictable, which makes room for a new one.
                 if acceptPausedUntil == .distantFuture { resumeAccepting() }
                 return
             case .closes:
@@ -173,7 +173,6 @@ final class AdminLoop: @unchecked Sendable {
         }
     }
 
-    // Watchers.
 
     private func beginStream(
         _ subscription: LiveSubscription, _ response: AdminResponse, _ connection: AdminConnection, _ token: UInt64,
@@ -187,7 +186,8 @@ final class AdminLoop: @unchecked Sendable {
         connection.beginStream(response, at: now)
         guard connection.isStreaming else { return }
         let view = handler.services.live()
-        // Those who were here before must not miss what this one is greeted with.
+        // Publish pending changes first, so that existing subscribers do not miss anything that the new one gets in its
+        // initial messages.
         send(live.feed.messages(on: view), at: now)
         connection.stream(LiveFeed.greeting(subscription, view), at: now)
         live.watchers[token] = subscription

@@ -1,14 +1,14 @@
 import Posix
 
-/// Who leaves an admin server that is full, so that nobody is shut out by those who only hold connections.
+/// Chooses the connections to close when the admin server is full, so that clients that merely hold connections open
+/// cannot lock others out.
 package enum AdminPlaces {
-    /// One who has a connection.
+    /// An open connection that is considered for eviction.
     package struct Guest: Sendable {
-        /// Connections of the same value share: an address (IPv6: its /64), or nil for users of this machine.
+        /// The key by which connections are grouped per client: an IPv4 address, an IPv6 /64, or nil for local users.
         package var origin: IPAddress?
-        /// Whether it has shown what the server asks for.
         package var isKnown: Bool
-        /// Since when it has been asked for nothing; nil while it waits for an answer, or gets one.
+        /// The time since which the connection has been idle, or nil while a request is in flight.
         package var restsSince: Instant?
 
         package init(origin: IPAddress?, isKnown: Bool, restsSince: Instant?) {
@@ -18,12 +18,15 @@ package enum AdminPlaces {
         }
     }
 
-    /// Strangers that leave together at most: looking for them takes longer than to accept a connection.
+    /// The maximum number of unauthenticated connections to evict at once. They are evicted in batches because a scan
+    /// takes longer than an accept.
     private static let strangersAtOnce = 32
 
-    /// The connections that are to be closed for the next ones. None when there is room, and when all are at work.
+    /// Returns the connections to close to make room for new ones. The result is empty if there is room, or if all
+    /// connections are authenticated and busy.
     ///
-    /// Strangers are closed of the origin that has most of them: who opens many connections takes its own places.
+    /// Unauthenticated connections are evicted from the client prefix that has the most, so a client that opens many
+    /// connections displaces its own.
     package static func leavers(among guests: [UInt64: Guest]) -> [UInt64] {
         let strangers = guests.filter { !$0.value.isKnown }
         guard guests.count >= AdminLimits.connections || strangers.count >= AdminLimits.strangers else { return [] }
@@ -44,6 +47,6 @@ package enum AdminPlaces {
 }
 
 extension IPAddress {
-    /// The least that a single client can be assumed to have: an IPv4 address, or a /64.
+    /// The smallest address range that a single client can be assumed to control: an IPv4 address, or an IPv6 /64.
     package var origin: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
 }

@@ -1,17 +1,18 @@
 import Posix
 
-/// Cuts one connection's bytes into requests, within `AdminLimits`.
+/// Parses the bytes of one admin connection into requests and enforces `AdminLimits`.
 package struct AdminRequestReader {
     package enum Result: Sendable {
         case needsMore
-        /// The client waits for "100 Continue" before it sends the body; told once a request.
+        /// The client is waiting for "100 Continue" before it sends the body. This is returned at most once per
+        /// request.
         case wantsContinue
         case request(AdminRequest, isPersistent: Bool)
-        /// To be answered with this, and the connection closed.
+        /// The request is invalid. Send this response and close the connection.
         case invalid(AdminResponse)
     }
 
-    /// A request whose head is read and whose body is not.
+    /// A request whose head has been parsed but whose body is still incomplete.
     private struct Pending {
         var request: AdminRequest
         var isPersistent: Bool
@@ -19,21 +20,19 @@ package struct AdminRequestReader {
         var bodyBytes: Int
     }
 
-    /// What a head says already, before anything of the body is read.
+    /// The result of checking a request head before any of the body is read.
     package enum Judgement: Sendable {
-        /// To be answered with this.
         case refused(AdminResponse)
-        /// Served for everybody.
         case open
-        /// The client has shown what the server asks for.
+        /// The client has presented the credentials that the server requires, if any.
         case known
     }
 
     package typealias Judge = (AdminRequest) -> Judgement
 
-    /// For requests whose head is yet to come.
+    /// The client identity to assign to subsequent requests.
     var author: String
-    /// Whether the client has once shown what the server asks for.
+    /// Whether any request on this connection has been authenticated.
     package private(set) var isKnown = false
     private let judge: Judge
     private var input: [UInt8] = []
@@ -45,19 +44,19 @@ package struct AdminRequestReader {
         self.judge = judge
     }
 
-    /// Whether a part of a request has arrived.
+    /// Whether part of a request has been received.
     package var isInsideRequest: Bool { pending != nil || !input.isEmpty }
     package var isInsideBody: Bool { pending != nil }
 
     package mutating func append(_ bytes: some Sequence<UInt8>) { input.append(contentsOf: bytes) }
 
-    /// The next thing that the bytes so far amount to. After `invalid` there is nothing more to read.
+    /// Parses the buffered input and returns the next result. Do not call this again after `invalid`.
     package mutating func next(_ fields: borrowing FieldTable) -> Result {
         if pending == nil, let answer = readHead(fields) { return answer }
         return readBody()
     }
 
-    /// Nil when the head is read.
+    /// Parses a request head from the buffered input. Returns nil once the head is complete and accepted.
     private mutating func readHead(_ fields: borrowing FieldTable) -> Result? {
         switch input.withUnsafeMutableBytes({ RequestParser.parse($0, fields: fields, progress: &progress) }) {
         case .incomplete:
@@ -73,7 +72,8 @@ package struct AdminRequestReader {
         }
     }
 
-    /// The answer that refuses the head, nil when it is fine.
+    /// Validates a parsed head and stores it as the pending request. Returns the error response if the head is
+    /// rejected, and nil otherwise.
     private mutating func begin(_ head: RequestHead, _ fields: borrowing FieldTable) -> AdminResponse? {
         let bodyBytes: Int
         switch head.traits.framing {
@@ -93,7 +93,8 @@ package struct AdminRequestReader {
         switch judge(request) {
         case .known: isKnown = true
         case .open: break
-        // Without a body the connection can go on; the answer is the same.
+        // A rejected request without a body is passed on, so that the connection can stay open. The handler produces
+        // the same error response.
         case .refused(let refusal): if bodyBytes > 0 { return refusal.about(path) }
         }
         pending = Pending(
@@ -134,7 +135,8 @@ package struct AdminRequestReader {
 
     private func text(_ slice: ByteSlice) -> String { String(decoding: input[slice.range], as: UTF8.self) }
 
-    /// TRACE and CONNECT, which the parser refuses, are known methods that no resource has (RFC 9110, section 15.5.6).
+    /// Returns the error response for a parse error. TRACE and CONNECT, which the parser rejects, get 405 because they
+    /// are known methods that no resource supports (RFC 9110, section 15.5.6).
     private static func answer(to fault: HTTPFault) -> AdminResponse {
         guard fault == .unsupportedMethod else { return .problem(fault.status, "\(fault.reason) (\(fault.section))") }
         var response = AdminResponse.problem(405, "method not allowed", right: "see /v1/openapi.json")

@@ -1,7 +1,7 @@
 import Posix
 
 extension AdminResponse {
-    /// The HTTP/1.1 message. Answers are never cached, sniffed for a type or shown inside another page.
+    /// Serializes the response as HTTP/1.1, with header fields that forbid caching and content type sniffing.
     package func message(isPersistent: Bool, isForHead: Bool) -> [UInt8] {
         var head = "HTTP/1.1 \(status) \(Self.reasonPhrase(status))\r\n"
         if status != 304 { head += "Content-Type: \(contentType)\r\n" }

@@ -1,28 +1,28 @@
 import Posix
 import TLS
 
-/// What an admin server proves itself with, and whom it lets in. Confined to the server's thread.
+/// The mutual TLS state of the admin server: the certificate that it presents and the CA whose clients it accepts.
+/// Confined to the admin thread.
 package final class AdminSecurity {
     private let certificate: NodeCertificate
     private var pace = LogPace()
 
     package init(_ certificate: NodeCertificate) { self.certificate = certificate }
 
-    /// Of a connection that was just accepted.
     func session(at now: Instant) throws(TLSFailure) -> TLSSession {
         try TLSSession(certificate.context(at: now), .server)
     }
 
-    /// The other end of a connection that is now secured; nil when it is none of this cluster.
+    /// Returns the peer's identity after the handshake, or nil if its certificate does not belong to this cluster.
     func member(_ session: TLSSession) -> MemberName? { session.peer(in: certificate.name.cluster) }
 
-    /// Why there is no connection. Anybody can make that happen, so not every one is told.
+    /// Logs why a connection was rejected. The log is rate-limited because anyone can trigger a rejection.
     func note(_ reason: String, from peer: String) {
         guard let others = pace.next(at: .now()) else { return }
         Log.warning("admin: refused a connection from \(peer): \(reason)\(others)")
     }
 
-    /// For whoever speaks plain HTTP.
+    /// The response to a client that sends plaintext HTTP to the TLS port.
     static var plainAnswer: [UInt8] {
         AdminResponse.problem(
             400, "this admin API needs TLS and a client certificate of the cluster's CA",

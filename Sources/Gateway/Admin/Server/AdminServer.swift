@@ -2,9 +2,9 @@ import Posix
 import Synchronization
 import TLS
 
-/// The admin API's HTTP/1.1 server, on a thread of its own.
+/// The HTTP/1.1 server of the admin API, which runs on its own thread.
 package final class AdminServer: Sendable {
-    /// Where it listens, with the port that the kernel chose if 0 was asked for.
+    /// The address that the server listens on. If port 0 was requested, this has the port that the kernel chose.
     package let endpoint: AdminPlace
     private let listener: AdminListener
     private let mailbox: Mailbox<AdminLoop.Event>
@@ -12,9 +12,11 @@ package final class AdminServer: Sendable {
     private let hasPostedNews: NewsFlag
     private let isLeft = Atomic(false)
 
-    /// Listens and starts to serve. Addresses that other machines can reach are refused unless clients have to show a
-    /// token or a certificate, since everyone who reaches the API may use all of it. With `certificate`, which is the
-    /// server's from now on, clients speak TLS and show one of the same authority.
+    /// Starts listening and serving. An address that other machines can reach is refused unless clients must present a
+    /// token or a certificate, because anyone with access can use the whole API.
+    ///
+    /// If `certificate` is given, the server takes ownership of it, and clients must use TLS and present a certificate
+    /// from the same CA.
     package init(
         _ endpoint: AdminPlace, rights: AdminSocketRights = .standard, inheriting inherited: Int32? = nil,
         handler: AdminHandler, certificate: sending NodeCertificate? = nil
@@ -40,21 +42,22 @@ package final class AdminServer: Sendable {
         }
     }
 
-    /// Lets watchers know what has changed, soon. From any thread.
+    /// Schedules the publication of changes to event stream subscribers. Safe to call from any thread.
     package func tellWatchers() {
         if hasPostedNews.set(), !mailbox.post(.news) { hasPostedNews.clear() }
     }
 
-    /// Of the listening socket; another process may go on with a copy of it.
+    /// The file descriptor of the listening socket. During an upgrade, the new process receives a copy of it.
     package var descriptor: Int32 { listener.descriptor }
 
-    /// Leaves new connections to another process, for good; those that are there are answered yet.
+    /// Permanently stops accepting connections and leaves them to the new process of an upgrade. Existing connections
+    /// are still served.
     package func leaveToNewProcess() {
         isLeft.store(true, ordering: .releasing)
         mailbox.insist(on: .leave)
     }
 
-    /// Closes all connections and waits for the thread to end.
+    /// Closes all connections and waits for the admin thread to exit.
     package func stop() {
         mailbox.insist(on: .stop)
         thread.join()
@@ -65,7 +68,7 @@ package final class AdminServer: Sendable {
 package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertible {
     case reachableFromOutside(AdminPlace)
     case noAddress(HostPort)
-    /// No user or group of this machine has that name.
+    /// The user or group does not exist on this machine. The payload is `"user"` or `"group"`, followed by the name.
     case unknown(String, String)
     case system(AdminPlace, SystemError)
 

@@ -2,27 +2,26 @@ import Glibc
 import Posix
 import TLS
 
-/// The socket of an admin connection. With TLS it takes and gives plain text all the same, and fails as a socket does.
+/// The socket of an admin connection. With TLS, it encrypts and decrypts transparently and reports errors as a plain
+/// socket does.
 final class AdminSocket {
     enum Received {
         case bytes
-        /// None is there now.
         case waits
-        /// The peer sends no more.
         case ended
         case failed
     }
 
-    /// A record's worth (RFC 8446, section 5.1), so that little is kept of what the peer does not read.
+    /// The maximum plaintext per send, which is one TLS record (RFC 8446, section 5.1). This bounds the ciphertext that
+    /// is buffered for a peer that does not read.
     private static let sendBytes = 16 << 10
 
     private let socket: FileDescriptor
     private let security: AdminSecurity?
     private let peer: String
     private var session: TLSSession?
-    /// Encrypted, and not yet with the kernel.
     private var pending: [UInt8] = []
-    /// Who the peer has shown to be; nil before that, and without TLS.
+    /// The identity in the peer's certificate. Nil before the handshake completes, and without TLS.
     private(set) var member: MemberName?
 
     init(_ socket: consuming FileDescriptor, _ security: AdminSecurity?, peer: String, at now: Instant)
@@ -34,7 +33,7 @@ final class AdminSocket {
         session = try security?.session(at: now)
     }
 
-    /// Hands over what has come.
+    /// Reads from the socket and passes the plaintext to `consume`.
     func receive(_ take: (UnsafeRawBufferPointer) -> Void) -> Received {
         while true {
             let step = withUnsafeTemporaryAllocation(byteCount: AdminLimits.receiveBytes, alignment: 1) { buffer in
@@ -47,13 +46,13 @@ final class AdminSocket {
         }
     }
 
-    /// Nil when nothing came that the client has said.
+    /// Decrypts `bytes` and passes the plaintext to `consume`. Returns nil if they contained no application data.
     private func decrypt(_ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) -> Void) -> Received? {
         guard let session else {
             take(bytes)
             return .bytes
         }
-        // Nobody is heard before it is known who it is.
+        // Hold the plaintext back until the peer's identity has been verified.
         var plain: [UInt8] = []
         do throws(TLSFailure) { try session.receive(bytes) { plain += $0 } } catch {
             takeOutput(session)
@@ -84,7 +83,7 @@ final class AdminSocket {
         shutdown(socket.raw, Int32(SHUT_WR))
     }
 
-    /// Like `send(2)`: how many bytes were taken, or -1 with errno.
+    /// Behaves like `send(2)`: returns the number of bytes accepted, or -1 with `errno` set.
     func send(_ bytes: ArraySlice<UInt8>) -> Int {
         guard let session else { return write(bytes) }
         guard flush() else { return -1 }
@@ -102,7 +101,7 @@ final class AdminSocket {
         return part.count
     }
 
-    /// Whether everything that was taken is with the kernel; if not, errno says why.
+    /// Writes the buffered ciphertext. Returns false, with `errno` set, if some of it remains.
     func flush() -> Bool {
         while !pending.isEmpty {
             let count = write(pending[...])

@@ -1,18 +1,18 @@
 import Posix
 import Synchronization
 
-/// The watchers of an admin server, and when they are told something next.
+/// Tracks the event stream subscribers of the admin server and limits how often changes are published to them.
 struct LiveStreams {
-    /// By connection.
+    /// The subscriptions, keyed by connection token.
     var watchers: [UInt64: LiveSubscription] = [:]
     var feed = LiveFeed()
     var hasNews = false
     private var pausedUntil = Instant.zero
 
-    /// When news have to be told.
+    /// The time at which pending changes are due to be published, or the distant future if there is nothing to publish.
     var nextRound: Instant { hasNews && !watchers.isEmpty ? pausedUntil : .distantFuture }
 
-    /// Whether messages are to be made now.
+    /// Returns whether changes are due to be published, and if so starts the next rate-limiting interval.
     mutating func takeRound(at now: Instant) -> Bool {
         guard now >= nextRound else { return false }
         hasNews = false
@@ -21,11 +21,11 @@ struct LiveStreams {
     }
 }
 
-/// Keeps the news that wait in a mailbox down to one.
+/// An atomic flag that coalesces change notifications, so that at most one waits in a mailbox.
 final class NewsFlag: Sendable {
     private let isSet = Atomic(false)
 
-    /// True when it was not set before.
+    /// Sets the flag and returns true if it was clear before.
     func set() -> Bool { !isSet.exchange(true, ordering: .acquiringAndReleasing) }
     func clear() { isSet.store(false, ordering: .releasing) }
 }

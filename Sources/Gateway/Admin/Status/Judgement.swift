@@ -1,18 +1,18 @@
 import Posix
 import Raft
 
-/// The one judgement of how a cluster is. Whatever shows health shows what this finds: status, exit code, dashboard, API
-/// and metrics.
+/// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
+/// code, the dashboard, the API and the metrics.
 ///
-/// A new kind of problem is either noted by the node that meets it (`OwnSupplement`), or is one more rule here, which sees
-/// all that the status says.
+/// To add a kind of problem, either record it on the node that encounters it (`LocalReportExtension`), or add a rule
+/// here, which can inspect the whole status.
 package enum Judgement {
     private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
         quorum, leader, configuration, addresses, nodes, outdatedNodes, certificates, managedCertificates,
         unservedUpstreams, lostBackends,
     ]
 
-    /// A problem without the time of its beginning, which the status does not know.
+    /// A problem without a start time, which cannot be derived from the status.
     private struct Finding {
         var subject: String
         var severity: Problem.Severity
@@ -21,7 +21,7 @@ package enum Judgement {
         var command: String?
     }
 
-    /// What is wrong by the status alone; `now` is taken for the beginning of what is.
+    /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
     package static func problems(of status: StatusDocument, at now: WallTime) -> [Problem] {
         rules.flatMap { $0(status) }.map {
             Problem($0.subject, $0.severity, what: $0.what, effect: $0.effect, command: $0.command, since: now)
@@ -109,13 +109,14 @@ package enum Judgement {
         }
     }
 
-    /// Nil on loopback, where there is no other machine to look at.
+    /// Returns the host to log in to for inspecting `node`, or nil if the node is on a loopback address.
     private static func host(of node: StatusDocument.Node) -> String? {
         guard let place = HostPort(parsing: node.raft), place.numericAddress?.ip.isLoopback != true else { return nil }
         return place.host
     }
 
-    /// What nodes say in their reports, as released programs know it.
+    /// Returns the certificate file problems that nodes list in their reports, which is the only kind that older
+    /// versions report.
     @Sendable private static func certificates(_ status: StatusDocument) -> [Finding] {
         status.nodes.filter(\.alive).flatMap { node in
             node.problems.map { problem in
@@ -127,7 +128,8 @@ package enum Judgement {
         }
     }
 
-    /// Those that the cluster gets by itself. It also tries again by itself.
+    /// Returns failures to obtain ACME certificates. These suggest no command, because the cluster retries
+    /// automatically.
     @Sendable private static func managedCertificates(_ status: StatusDocument) -> [Finding] {
         let now = WallTime.now().description
         return (status.certificates ?? []).compactMap { certificate in
@@ -142,14 +144,15 @@ package enum Judgement {
         }
     }
 
-    /// An upstream that no route leads to harms nobody.
+    /// Returns an outage for each upstream without a usable backend. Upstreams that no route uses are skipped because
+    /// they affect no clients.
     @Sendable private static func unservedUpstreams(_ status: StatusDocument) -> [Finding] {
         status.upstreams.filter { $0.routed != false && !$0.backends.contains(where: \.isUsable) }.map { upstream in
             let idle = upstream.backends.first { $0.healthy && !$0.isUsable }
             let reasons = upstream.backends.map { backend in
                 "\(backend.address) is \(backend.healthy ? backend.mode : "down (\(backend.reason))")"
             }
-            // Without a backend, none of them has an address.
+            // If the upstream has no backends at all, none of its DNS names has resolved to an address.
             let name = upstream.backends.isEmpty ? upstream.names?.first?.name : nil
             return Finding(
                 subject: "upstream \(upstream.name)", severity: .outage,
@@ -164,7 +167,8 @@ package enum Judgement {
         }
     }
 
-    /// Somebody who disabled a backend knows that it takes nothing.
+    /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
+    /// operator already knows that they get no requests.
     @Sendable private static func lostBackends(_ status: StatusDocument) -> [Finding] {
         status.upstreams.compactMap { upstream in
             let down = upstream.backends.filter { !$0.healthy && $0.mode != BackendMode.disabled.rawValue }
@@ -187,12 +191,12 @@ package enum Judgement {
 }
 
 extension StatusDocument.Backend {
-    /// Whether it takes new requests.
     package var isUsable: Bool { healthy && mode == BackendMode.enabled.rawValue }
 }
 
 extension StatusSources {
-    /// Everything that is wrong, the worst first: what the status shows, and what the nodes that are alive have noted.
+    /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
+    /// reported.
     func problems(of status: StatusDocument) -> ProblemList {
         var noted: [Problem] = []
         for (id, supplement) in aliveSupplements {
@@ -204,7 +208,8 @@ extension StatusSources {
             }
         }
         let seen = Judgement.problems(of: status, at: .now()).filter { problem in
-            // A node tells of its certificates in its report too, for programs that know no more.
+            // Skip duplicates. A node lists its certificate problems both in its report extension and, for older
+            // versions, in its report.
             !noted.contains { $0.what.contains(problem.what) }
         }
         var list = ProblemList()
@@ -212,6 +217,6 @@ extension StatusSources {
         return list
     }
 
-    /// The same, for who has no use for the rest of the status.
+    /// Returns all current problems, for callers that do not need the rest of the status.
     package func judge() -> ProblemList { problems(of: describe()) }
 }

@@ -2,7 +2,8 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What a node tells the others about itself a few times a second, so that each of them can answer for all.
+/// The status that each node sends to its peers several times a second, so that any node can report on the whole
+/// cluster.
 package struct NodeReport: Equatable, Sendable {
     package var pid: Int32
     package var version: String
@@ -10,28 +11,26 @@ package struct NodeReport: Equatable, Sendable {
     package var term: Term
     package var commitIndex: LogIndex
     package var appliedIndex: LogIndex
-    /// The virtual addresses on which the node answers now.
     package var heldAddresses: [IPAddress]
     package var fence: Fence
-    /// Nil for none.
     package var guardIdentity: GuardIdentity?
-    /// The one that its workers use; not `auto`.
+    /// The I/O engine that the node's workers use. Never `auto`.
     package var engine: EngineChoice
-    /// With what its guard signs.
+    /// The key with which the node's guard signs its notices.
     package var noticeKey: NoticeKey
-    /// Requests under way by backend, without those that have none.
+    /// The number of in-flight requests per backend. Backends with none are omitted.
     package var activeRequests: [BackendKey: Int]
     package var moved: MovedConnections
     package var rebuilt: RebuiltConnections
-    /// Backends that it leaves alone because of how they answer.
+    /// The backends that this node's outlier detection has ejected.
     package var ejected: [BackendKey]
-    /// Of the upstreams at which requests wait.
+    /// The queues of the upstreams at which requests are waiting.
     package var queues: [UpstreamQueue]
-    /// The serials of registrations that were renewed at the node of late.
+    /// The serial numbers of the registrations that were recently renewed at this node.
     package var renewals: [UInt64]
-    /// What is wrong with its files, for people.
+    /// Human-readable problems with the node's certificate and key files.
     package var problems: [String]
-    /// In the first report after it was made.
+    /// The latest traffic sample. It is included only in the first report after it was taken.
     package var sample: LiveSample?
 
     package init(
@@ -65,23 +64,23 @@ package struct NodeReport: Equatable, Sendable {
 
     package enum Limit {
         package static let versionBytes = GuardIdentity.versionBytes
-        /// Backends whose running requests are told; those with the fewest are left out first.
+        /// The maximum number of backends whose in-flight requests are reported. Those with the fewest requests are
+        /// omitted first.
         package static let backends = 190
-        /// Ejected ones that are told.
         package static let ejected = 20
-        /// Upstreams with requests that wait; the shortest queues are left out first.
+        /// The maximum number of upstream queues in a report. The shortest queues are omitted first.
         package static let queues = 8
-        /// Problems that are told, and where each is cut off.
+        /// The maximum number of problems in a report. Each is truncated to `problemBytes`.
         package static let problems = 8
         package static let problemBytes = 400
     }
 
     private static let formatVersion: UInt8 = 12
 
-    /// The binary form for other nodes, at most 64 KiB.
+    /// Returns the wire format of the report, which is at most 64 KiB.
     package func encoded() -> [UInt8] {
         let whole = encoded(busiestBackends: Limit.backends)
-        // With long upstream names, the full list leaves too little room for the rest.
+        // With long upstream names the full backend list can exceed the frame limit, so fall back to half of it.
         return whole.count <= FrameBody.infoLimit ? whole : encoded(busiestBackends: Limit.backends / 2)
     }
 

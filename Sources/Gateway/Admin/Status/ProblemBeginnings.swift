@@ -1,13 +1,14 @@
 import Posix
 import Synchronization
 
-/// Since when a node sees each problem. What comes back within moments has never been away.
+/// Remembers when this node first saw each problem. A problem that disappears and returns within a few seconds keeps
+/// its original start time.
 package final class ProblemBeginnings: Sendable {
     private static let memory = Nanoseconds.seconds(5)
 
     private struct Sight {
         var since: WallTime
-        /// When it was first missing; nil while it lasts.
+        /// The time at which the problem was first found to be absent, or nil while it persists.
         var goneAt: Instant?
     }
 
@@ -15,7 +16,8 @@ package final class ProblemBeginnings: Sendable {
 
     package init() {}
 
-    /// Takes all problems that there are now, and gives those that were seen before the time of then.
+    /// Takes the complete list of current problems and returns it with the original start time on each problem that was
+    /// seen before.
     package func date(_ problems: [Problem], at now: Instant) -> [Problem] {
         sights.withLock { sights in
             let present = Set(problems.map(\.subject))

@@ -1,17 +1,17 @@
 import Posix
 
-/// A problem as the API has it.
+/// The JSON representation of a `Problem` in the admin API.
 package struct ProblemDocument: Codable, Equatable, Sendable {
-    /// `outage`: clients are not served; `degraded`: some are not, or will not be after the next failure; `warning`: none
-    /// notices yet.
+    /// The severity is `outage` if clients are not served, `degraded` if some are not or will not be after the next
+    /// failure, and `warning` if no client is affected yet.
     package var severity: String
-    /// What it is about: the same for as long as it lasts.
+    /// Identifies the problem. The subject stays the same for as long as the problem lasts.
     package var subject: String
-    /// What is wrong, and where.
+    /// A description of what is wrong and where.
     package var what: String
-    /// What it means for clients.
+    /// The problem's impact on clients.
     package var effect: String
-    /// What helps, as one types it; absent where no command does.
+    /// A shell command that helps to diagnose or fix the problem. Absent if there is none.
     package var command: String?
     package var since: String
 
@@ -26,7 +26,7 @@ package struct ProblemDocument: Codable, Equatable, Sendable {
 }
 
 extension Problem.Severity {
-    /// In the API.
+    /// The name of the severity in the API and in metrics.
     package var word: String {
         switch self {
         case .outage: "outage"

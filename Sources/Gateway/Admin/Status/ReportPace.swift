@@ -1,28 +1,29 @@
 import Posix
 import Raft
 
-/// When a node tells the others how it is. Pure: time and reports come in.
+/// Decides when a node sends its `NodeReport` to its peers. It does no I/O and gets the time as an argument.
 package struct ReportPace: Sendable {
-    /// From one report to the next, unless they have to know something at once.
+    /// The time between two reports, unless an urgent change is reported earlier.
     package static let interval = Nanoseconds.milliseconds(100)
-    /// While a report would say the same, they are only to know that the node is there: well within
-    /// `StatusSources.silenceLimit`.
+    /// The time between two reports while their content is unchanged. Such reports only show that the node is alive, so
+    /// this must be well below `StatusSources.reportTimeout`.
     package static let restInterval = Nanoseconds.milliseconds(450)
 
-    /// Without its sample.
+    /// The last report that was sent, without its traffic sample.
     private var told: NodeReport?
     private var nextReport = Instant.zero
     private var nextSign = Instant.zero
 
     package init() {}
 
-    /// Whether a report is due. A new role, term or held address is reported at once.
+    /// Returns whether a report is due. A change of role, term or held addresses makes one due immediately.
     package func isDue(_ role: NodeRole, _ term: Term, _ heldAddresses: [IPAddress], at now: Instant) -> Bool {
         guard let told, now < nextReport else { return true }
         return role != told.role || term != told.term || heldAddresses != told.heldAddresses
     }
 
-    /// Whether to tell it.
+    /// Returns whether `report` should be sent, and if so records it as sent. An unchanged report is sent only as a
+    /// keep-alive.
     package mutating func takes(_ report: NodeReport, at now: Instant) -> Bool {
         nextReport = now + Self.interval
         var lasting = report

@@ -12,7 +12,7 @@ extension StatusDocument {
             known, level: featureLevel ?? Int(FeatureLevel.released.rawValue), hasAddresses: !virtualAddresses.isEmpty)
     }
 
-    /// False for a witness and for an outdated node.
+    /// Returns whether `node` is eligible to lead, which witnesses and outdated nodes are not.
     package func isEligible(_ node: Node) -> Bool { !eligibility.ineligible.contains(NodeID(node.id)) }
 
     package func isWitness(_ node: Node) -> Bool { eligibility.witnesses.contains(NodeID(node.id)) }

@@ -1,46 +1,47 @@
 import VirtualIP
 
-/// The answer of `GET /v1/status` and of `gwnode status --format json`. Its keys are kept from version to version;
-/// new ones may be added.
+/// The response body of `GET /v1/status` and the output of `gwnode status --format json`. Existing keys are stable
+/// across versions, but new ones may be added.
 package struct StatusDocument: Codable, Equatable, Sendable {
     package var cluster: String
     package var term: UInt64
-    /// The id of the leader that the answering node knows.
+    /// The ID of the leader, as far as the responding node knows.
     @NullIfAbsent package var leader: UInt64?
-    /// Whether the cluster can agree on changes, as far as the answering node can tell.
+    /// Whether the cluster can commit changes, as far as the responding node can tell.
     package var quorum: Bool
-    /// What the answering node had, which may be old: it was asked for that, or no quorum confirmed it.
+    /// Whether this is the responding node's local view, which may be out of date. This is true if a stale read was
+    /// requested or no quorum confirmed the read.
     package var stale: Bool
-    /// Of the gateway configuration; 0 before the first.
+    /// The revision of the gateway configuration, or 0 if none has been applied yet.
     package var revision: UInt64
     package var virtualAddresses: [VirtualAddress]
     package var nodes: [Node]
     package var upstreams: [Upstream]
-    /// What is wrong, the worst first. Released programs do not say it.
+    /// The cluster's problems, most severe first. Older versions omit this key.
     package var problems: [ProblemDocument]?
-    /// What all members can read, as a number. Released programs do not say it.
+    /// The cluster's feature level, which determines the formats that all members can read. Older versions omit this
+    /// key.
     package var featureLevel: Int?
-    /// Who keeps it from rising, with the reasons; absent where nobody does.
+    /// The members that prevent the feature level from rising, each with the reason. Absent if there are none.
     package var olderMembers: [String]?
-    /// Those that the cluster gets from an ACME server; absent where it gets none.
+    /// The certificates that the cluster obtains through ACME. Absent if there are none.
     package var certificates: [Certificate]?
 
     package struct Certificate: Codable, Equatable, Sendable {
         package var name: String
-        /// Null before there is one.
+        /// The certificate's expiry time, or null until it has been issued.
         @NullIfAbsent package var expiresAt: String?
         @NullIfAbsent package var renewsAt: String?
-        /// Why the last attempt to get one failed; absent when it went well.
+        /// The reason why the last attempt to obtain the certificate failed. Absent if it succeeded.
         package var problem: String?
-        /// What the operator can do about it.
+        /// A hint on how the operator can fix `problem`.
         package var help: String?
-        /// When it is tried again.
         package var retriesAt: String?
     }
 
     package struct VirtualAddress: Codable, Equatable, Sendable {
         package var address: String
-        /// The id of the node that answers on it.
+        /// The ID of the node that holds the address.
         @NullIfAbsent package var holder: UInt64?
     }
 
@@ -48,37 +49,39 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var id: UInt64
         package var name: String
         package var member: MemberDirectory.Standing
-        /// What is about to change in that: `joining` or `leaving`.
+        /// The pending membership change of this node: `joining` or `leaving`.
         @NullIfAbsent package var transition: MemberDirectory.Transition?
-        /// Whether it shall neither lead nor hold virtual addresses while another node can.
+        /// Whether the node is drained, so that it leads or holds virtual addresses only if no other node can.
         package var drained: Bool
         package var role: NodeRole
         package var alive: Bool
-        /// This and the figures below are the last that the answering node heard, null when it never did.
+        /// The node's Raft term. Like the indexes, this is the last value that the responding node received, or null if
+        /// it never received a report.
         @NullIfAbsent package var term: UInt64?
         @NullIfAbsent package var commitIndex: UInt64?
         @NullIfAbsent package var appliedIndex: UInt64?
-        /// Entries that the cluster has committed and this node has not applied yet.
+        /// The number of entries that the cluster has committed and this node has not applied yet.
         @NullIfAbsent package var trailing: UInt64?
-        /// What keeps it from answering on the virtual addresses after its lease: `kernel`, `guard` or `lease`.
+        /// The mechanism that stops the node from using the virtual addresses after its lease expires: `kernel`,
+        /// `guard` or `lease`.
         @NullIfAbsent package var fence: String?
-        /// The process that keeps the virtual addresses for it, if there is one. An upgrade leaves it as it is, so its version
-        /// may be an older one.
+        /// The guard process that manages this node's virtual addresses, if any. An upgrade does not replace the guard,
+        /// so its version may be older than the node's.
         package var `guard`: GuardIdentity?
-        /// What moves the bytes of its clients: `io_uring` or `epoll`.
+        /// The node's I/O engine: `io_uring` or `epoll`.
         @NullIfAbsent package var engine: String?
-        /// What is wrong with the certificates and keys that it has in files.
+        /// The problems with the node's certificate and key files.
         package var problems: [String]
-        /// Open connections of clients that changed nodes, since its start.
+        /// Counts of the client connections that have migrated to or from this node since it started.
         @NullIfAbsent package var movedConnections: MovedConnections?
         @NullIfAbsent package var rebuiltConnections: RebuiltConnections?
         package var raft: String
         package var admin: String
         @NullIfAbsent package var pid: Int32?
         @NullIfAbsent package var version: String?
-        /// The highest level that its program supports; absent while that is unknown.
+        /// The highest feature level that the node's version supports. Absent while unknown.
         package var featureLevel: Int?
-        /// False with the provider `none`; absent while unknown, and for released programs.
+        /// False if the node's virtual address provider is `none`. Absent while unknown, and for older versions.
         package var canHoldAddresses: Bool?
     }
 
@@ -86,69 +89,67 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         package var name: String
         package var algorithm: String
         package var backends: [Backend]
-        /// Absent while no request waits for room at it.
+        /// The requests that are queued for this upstream. Absent if there are none.
         package var queue: Queue?
-        /// Absent for an upstream whose load asks for no number of backends.
+        /// The autoscaling status. Absent if the upstream has no scaling policy.
         package var scaling: Scaling?
-        /// Whether a route leads to it. Released programs do not say it.
+        /// Whether any route uses this upstream. Older versions omit this key.
         package var routed: Bool?
-        /// Absent for an upstream without DNS names.
+        /// The DNS names among the upstream's backends. Absent if there are none.
         package var names: [Name]?
     }
 
-    /// A DNS name among the backends of an upstream.
+    /// The resolution status of a DNS name that is configured as a backend of an upstream.
     package struct Name: Codable, Equatable, Sendable {
-        /// As the configuration has it.
         package var name: String
-        /// Of the backends that it stands for.
+        /// The addresses of the backends that the name resolves to.
         package var addresses: [String]
-        /// Since the last good answer; null before the first.
+        /// The time since the last successful DNS response, or null before the first.
         @NullIfAbsent package var ageSeconds: Int?
-        /// Why the last look-up gave nothing; absent when it went well.
+        /// The reason why the last lookup returned no addresses. Absent if it succeeded.
         package var problem: String?
     }
 
-    /// Requests that wait for others to end.
+    /// The requests that are queued because an upstream is at its concurrency limit.
     package struct Queue: Codable, Equatable, Sendable {
-        /// At all nodes that are alive.
+        /// The number of queued requests, summed over all live nodes.
         package var waiting: Int
-        /// Where they wait, and for which limit.
+        /// A human-readable description of the nodes at which requests are queued and the limit that they have hit.
         package var reason: String
     }
 
-    /// How many backends the load of an upstream asks for.
     package struct Scaling: Codable, Equatable, Sendable {
         package var minimum: Int
         package var maximum: Int
-        /// What the cluster has agreed on; null before the first decision.
+        /// The desired number of backends that the cluster has agreed on, or null before the first decision.
         @NullIfAbsent package var desired: Int?
-        /// The number of the decision, which rises over all upstreams.
+        /// The sequence number of the scaling decision. All upstreams share one sequence.
         @NullIfAbsent package var decision: UInt64?
         @NullIfAbsent package var decidedAt: String?
-        /// What came of the hook for this decision; null while it has not run.
+        /// The result of the scaling hook for this decision, or null until the hook has run.
         @NullIfAbsent package var hook: String?
     }
 
     package struct Backend: Codable, Equatable, Sendable {
         package var address: String
         package var weight: Int
-        /// `enabled`, `draining` or `disabled`.
+        /// The backend's administrative mode: `enabled`, `draining` or `disabled`.
         package var mode: String
         package var healthy: Bool
-        /// Requests under way at this backend, of all nodes that are alive.
+        /// The number of in-flight requests to this backend, summed over all live nodes.
         package var activeRequests: Int
-        /// Why it is healthy or not.
+        /// The reason why the backend is considered healthy or unhealthy.
         package var reason: String
-        /// What it registered itself as; absent for a backend of the configuration.
+        /// The name under which the backend registered itself. Absent for a configured backend.
         package var registration: String?
     }
 }
 
-/// What a node does, as the API names it.
+/// A node's Raft role as the admin API reports it.
 package enum NodeRole: String, Codable, Hashable, Sendable, CaseIterable {
     case leader
     case follower
     case candidate
-    /// Nothing was heard of it for `StatusSources.silenceLimit`.
+    /// No report has arrived from the node within `StatusSources.reportTimeout`.
     case unreachable
 }

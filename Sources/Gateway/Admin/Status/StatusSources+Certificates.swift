@@ -1,7 +1,7 @@
 import Posix
 
 extension StatusSources {
-    /// Of the names for which the cluster gets certificates; nil where there are none.
+    /// The status of each certificate that the cluster obtains through ACME, or nil if there are none.
     var certificateDocuments: [StatusDocument.Certificate]? {
         let wanted = configuration?.managedNames() ?? []
         if wanted.isEmpty { return nil }

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension StatusSources {
-    /// The members whose programs are not known to read what belongs to `level`, each with the reason.
+    /// Returns the members that are not known to support the feature level `level`, each with the reason.
     package func members(below level: FeatureLevel) -> [String] {
         let known = Dictionary(aliveSupplements.map { ($0.node, $0.supplement.newestLevel) }) { first, _ in first }
         return directory.members.compactMap { member in

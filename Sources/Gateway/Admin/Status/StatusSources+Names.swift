@@ -1,7 +1,8 @@
 import Posix
 
 extension StatusSources {
-    /// Of the node that asks for the cluster, or of this one where that says nothing.
+    /// The DNS reports of the leader, which resolves names for the cluster, or this node's own if the leader has sent
+    /// none.
     private var nameReports: [NameReport] {
         let asking = aliveSupplements.first { $0.node == leader }?.supplement.names ?? []
         return asking.isEmpty ? ownSupplement.names : asking

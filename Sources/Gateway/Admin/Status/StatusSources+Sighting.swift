@@ -1,23 +1,26 @@
 import Posix
 
 extension StatusSources {
-    /// What another node said last, and when it was heard.
+    /// The most recent report from a peer and the time at which it arrived.
     package struct Sighting: Sendable {
-        /// A process that sends only reports for this long has no supplements: others send one at once, and every 2 s.
+        /// A process that sends reports without an extension for this long is assumed not to support extensions.
+        /// Versions that do support them send one immediately and then every 2 s.
         package static let firstSupplementTimeout = Nanoseconds.milliseconds(2500)
-        /// In a container the next process has the same pid, so a supplement that is not repeated expires.
+        /// A report extension expires if it is not repeated within this time. The PID alone cannot reveal a restart,
+        /// because in a container the next process gets the same PID.
         package static let supplementLifetime = Nanoseconds.seconds(10)
 
         package var report: NodeReport
         package var at: Instant
-        /// The newest, which need not be in the newest report.
+        /// The peer's latest traffic sample, which may come from an earlier report.
         package var sample: LiveSample?
         package var sampledAt: Instant
-        /// Of the process that made the report; the first released program has none.
+        /// The report extension from the process that sent `report`. It has default values if that process sends none,
+        /// as is the case for the first release.
         package var supplement: NodeSupplement { didSet { onlyReportsSince = at } }
         private var onlyReportsSince: Instant
 
-        /// `earlier` is what was known of the node before this report.
+        /// - Parameter previous: The entry for the same peer before this report arrived.
         package init(
             report: NodeReport, at: Instant, after earlier: Sighting? = nil, supplement: NodeSupplement? = nil
         ) {
@@ -35,7 +38,7 @@ extension StatusSources {
             }
         }
 
-        /// Nil while the first supplement of a process may still be on its way.
+        /// The peer's capabilities, or nil while its first report extension may still be in flight.
         package var capabilities: NodeCapabilities? {
             let first = NodeCapabilities(newestLevel: Int(FeatureLevel.released.rawValue))
             let waited = at - onlyReportsSince

@@ -2,13 +2,13 @@ import Posix
 import Raft
 import VirtualIP
 
-/// Everything that one node knows of the cluster at one moment, and the status document made of it.
+/// Everything that one node knows about the cluster at one moment. The status document is built from it.
 package struct StatusSources: Sendable {
-    /// What this node itself sees of a backend.
+    /// This node's local view of a backend's health.
     package struct LocalBackend: Sendable {
-        /// Of this node's own checks.
+        /// The result of this node's own active health checks.
         package var verdict: HealthVerdict
-        /// Set while traffic itself has shown that the backend fails, with how.
+        /// The reason why passive health checking currently avoids the backend, or nil if it does not.
         package var avoidance: BackendAvoidance?
 
         package init(verdict: HealthVerdict, avoidance: BackendAvoidance? = nil) {
@@ -17,7 +17,7 @@ package struct StatusSources: Sendable {
         }
     }
 
-    /// A node that was not heard of for so long is shown as dead.
+    /// A node is shown as unreachable if no report has arrived from it for this long.
     package static let silenceLimit = Nanoseconds.seconds(1)
 
     package var cluster: String
@@ -31,13 +31,15 @@ package struct StatusSources: Sendable {
     package var ownSample: LiveSample?
     package var ownSupplement: NodeSupplement
     package var sightings: [NodeID: Sighting]
-    /// The nodes to which this one has an open connection: a process that ended is known at once by its absence.
+    /// The peers to which this node has an open connection. This reveals a process exit immediately, without waiting
+    /// for `reportTimeout`.
     package var connected: [NodeID]
     package var state: ClusterState
-    /// What `state.configuration` says, parsed; nil while there is none.
+    /// The parsed form of `state.configuration`, or nil if there is no configuration yet.
     package var configuration: GatewayConfiguration?
     package var localBackends: [BackendKey: LocalBackend]
-    /// Of the problems that this node has judged before; nil: all begin now.
+    /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
+    /// now.
     package var beginnings: ProblemBeginnings?
 
     package init(
@@ -72,7 +74,6 @@ package struct StatusSources: Sendable {
         return document
     }
 
-    /// All but the judgement.
     func describe() -> StatusDocument {
         let routed = Set(configuration?.routes.flatMap(\.upstreams) ?? [])
         let reports = aliveReports
@@ -99,7 +100,7 @@ package struct StatusSources: Sendable {
         directory.members.compactMap { member in aliveReport(of: member.id).map { (member.id, $0) } }
     }
 
-    /// What the nodes that are alive said last beside their reports.
+    /// The latest report extension of each live node.
     package var aliveSupplements: [(node: NodeID, supplement: NodeSupplement)] {
         aliveReports.compactMap { id, _ in
             id == node ? (id, ownSupplement) : sightings[id].map { (id, $0.supplement) }
@@ -115,7 +116,8 @@ package struct StatusSources: Sendable {
         return sighting.report
     }
 
-    /// After a move, the former holder's last report may still be about: the later term is right.
+    /// Returns the node that holds `address`. After a failover, the former holder's last report may still list the
+    /// address, so the report with the highest term wins.
     private func holder(of address: IPAddress) -> NodeID? {
         aliveReports.filter { $0.report.heldAddresses.contains(address) }.max { $0.report.term < $1.report.term }?.node
     }
@@ -168,14 +170,16 @@ package struct StatusSources: Sendable {
             waiting: queues.reduce(0) { $0 + $1.1.waiting }, reason: places.joined(separator: "; "))
     }
 
-    /// Ejections are each node's own: says which other ones have ejected the backend.
+    /// Returns a suffix for the health reason that names the other nodes that have ejected the backend. Each node
+    /// decides on ejections independently.
     private func elsewhere(ejected key: BackendKey, _ reports: [(node: NodeID, report: NodeReport)]) -> String {
         let others = reports.filter { $0.node != node && $0.report.ejected.contains(key) }
         if others.isEmpty { return "" }
         return "; ejected by \(others.compactMap { directory[$0.node]?.name }.joined(separator: ", "))"
     }
 
-    /// The cluster's verdict while there is a quorum to agree on one, else this node's own.
+    /// Returns a backend's health according to the cluster's verdict while there is a quorum, and according to this
+    /// node's own verdict otherwise.
     private func judge(_ record: BackendRecord, _ local: LocalBackend?) -> (isHealthy: Bool, reason: String) {
         let own = local?.verdict ?? .unknown
         let verdict = hasQuorum ? record.agreedVerdict : own

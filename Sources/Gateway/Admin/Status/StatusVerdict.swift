@@ -1,8 +1,7 @@
 import Posix
 
-/// How the cluster is, in a word.
 package struct StatusVerdict: Sendable {
-    /// The raw value is the word in the API.
+    /// The overall health of the cluster. The raw value is the name in the API.
     package enum Condition: String, Codable, Hashable, Sendable, CaseIterable {
         case healthy
         case degraded
@@ -10,11 +9,11 @@ package struct StatusVerdict: Sendable {
     }
 
     package var condition: Condition
-    /// What is not as it should be, the worst first.
+    /// The cluster's problems, most severe first.
     package var problems: [ProblemDocument]
 
     package init(_ status: StatusDocument) {
-        // A node of a released program names no problems.
+        // Older versions do not list problems in their status, so derive them here.
         problems = status.problems ?? Judgement.listed(status).map(ProblemDocument.init)
         let isGood = problems.allSatisfy { $0.severity == Problem.Severity.warning.word }
         condition = !status.quorum ? .noQuorum : isGood ? .healthy : .degraded
@@ -31,7 +30,7 @@ extension Judgement {
     }
 }
 
-/// The answer of `GET /v1/health`.
+/// The response body of `GET /v1/health`.
 package struct HealthDocument: Codable, Sendable {
     package var condition: StatusVerdict.Condition
     package var complaints: [String]

@@ -1,10 +1,10 @@
-/// A way in which clients show who they are.
+/// A way for clients to authenticate, as listed in a route's `auth`.
 package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
-    /// By the key of a consumer, in the usual fields.
+    /// The client presents a consumer's API key in one of the default headers.
     case key
-    /// By the name and password of a consumer.
+    /// The client presents a consumer's name and password (HTTP Basic authentication).
     case basic
-    /// As the gateway file says under this name.
+    /// The client authenticates through the entry of `authProviders` with this name.
     case provider(String)
 
     package init(_ word: String) {
@@ -24,12 +24,12 @@ package enum AuthMethod: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// A way of the operator's, beside those that every cluster has.
+/// An authentication method that the operator defines, in addition to the built-in `key` and `basic`.
 package struct AuthProvider: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
-        /// Consumers' keys in this field, and in no other.
+        /// Accepts a consumer's API key in this header only.
         case key(header: String)
-        /// JSON Web Tokens as bearer tokens.
+        /// Accepts JSON Web Tokens as bearer tokens.
         case token(TokenSettings)
         case forward(ForwardSettings)
     }

@@ -1,6 +1,6 @@
 import Posix
 
-/// The value of `type`.
+/// The values of an auth provider's `type` key.
 private enum ProviderWord: String, CaseIterable {
     case key
     case jwt
@@ -67,7 +67,8 @@ extension AuthProvider {
         return settings.groupSeparators == nil || settings.groupsClaim != nil
     }
 
-    /// As far as the keys are in the file.
+    /// False if the JWT keys are inline in the configuration and none of them fits an accepted algorithm. Keys from a
+    /// URL or file are not checked.
     fileprivate var hasKeysForItsAlgorithms: Bool {
         guard case .token(let settings) = kind, case .text(let text) = settings.keys,
             let keys = try? TokenKeys(reading: Array(text.utf8))

@@ -1,11 +1,13 @@
-/// Another server decides who may ask, as oauth2-proxy does.
+/// The settings for forward authentication, in which an external server such as oauth2-proxy allows or denies each
+/// request.
 package struct ForwardSettings: Equatable, Sendable {
     package var upstream: String
-    /// Which is asked, perhaps with a query.
+    /// The path of the auth subrequest, optionally with a query.
     package var path: String
-    /// Fields of its answer that backends get. The first one names the consumer.
+    /// The headers to copy from the auth server's response into the request to the backend. The first header names the
+    /// consumer.
     package var copyHeaders: [String]
-    /// Where browsers are sent that it does not let in; nil: they get 401.
+    /// The URL to which unauthenticated browsers are redirected. If nil, they get 401.
     package var signIn: RequestText?
 
     package init(upstream: String, path: String = "/", copyHeaders: [String] = [], signIn: RequestText? = nil) {

@@ -1,5 +1,5 @@
 extension FieldGroup where Value == ForwardSettings {
-    /// What an auth provider says that asks another server.
+    /// The configuration keys of an auth provider of type `forward`.
     static let forward = FieldGroup(
         .required(
             "upstream", .name.reference(to: "upstreams[].name", "upstream"),
@@ -23,14 +23,16 @@ extension FieldGroup where Value == ForwardSettings {
 }
 
 extension HeaderEdits {
-    /// Whether a field can tell backends who asks, beside those in which they always learn it.
+    /// Returns true if an auth provider may use the header to pass the client's identity to backends. The `X-Consumer-`
+    /// headers are reserved for the gateway.
     static func isFreeForIdentity(_ name: String) -> Bool {
         isFreeInRequests(name) && !name.lowercased().hasPrefix("x-consumer-")
     }
 }
 
 extension GatewayConfiguration {
-    /// A request waits for one answer at a time.
+    /// Whether no route has more than one forward-auth provider. A request can wait for only one auth subrequest at a
+    /// time.
     var haveRoutesOneForwardProvider: Bool {
         let names = Set(authProviders.compactMap { if case .forward = $0.kind { $0.name } else { nil } })
         return routes.allSatisfy { route in

@@ -1,5 +1,5 @@
 extension AuthProvider {
-    /// The provider tells backends in these headers who the client is.
+    /// The request headers in which this auth provider passes the client's identity to backends.
     var identityHeaders: [String] {
         switch kind {
         case .key: []
@@ -10,13 +10,14 @@ extension AuthProvider {
 }
 
 extension RouteBehavior {
-    /// The identity headers that the route's own providers set.
+    /// Returns the identity headers that this route's auth providers set.
     func ownIdentityHeaders(of providers: [AuthProvider]) -> [String] {
         providers.filter { auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
     }
 
-    /// The identity headers of all other providers. A backend cannot tell by which route a request came, so the route removes
-    /// them too. Credentials stay, because backends verify them and other routes need them.
+    /// Returns the identity headers of the auth providers that this route does not use. A backend cannot tell which
+    /// route a request took, so the route strips these headers too. Credentials are preserved, because backends verify
+    /// them and other routes need them.
     func foreignIdentityHeaders(of providers: [AuthProvider]) -> [String] {
         let names = providers.filter { !auth.contains(.provider($0.name)) }.flatMap(\.identityHeaders)
         if names.isEmpty { return [] }

@@ -1,5 +1,5 @@
 extension Schema where Value == AuthMethod {
-    /// Of a route: what every cluster has, or the name of an auth provider.
+    /// The schema of an element of a route's `auth`: a built-in method or the name of an auth provider.
     static var authMethod: Schema {
         let noun = "\"key\", \"basic\" or the name of an auth provider"
         let word = Schema<String>.name
@@ -14,13 +14,13 @@ extension Schema where Value == AuthMethod {
 }
 
 extension Schema where Value == String {
-    /// A consumer, or a group of them.
+    /// The schema of an element of a route's `consumers`: a consumer or a group of consumers.
     static var allowedConsumer: Schema {
         let noun = "a consumer's name, \"group:NAME\", or \"PROVIDER/NAME\" of a token"
         return text(noun) { text throws(TextFault) in
             let group = "group:"
             let name = text.hasPrefix(group) ? String(text.dropFirst(group.count)) : text
-            // Names in tokens can have any characters.
+            // Consumer and group names that come from tokens can contain any characters.
             let parts = name.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
             let isFree = text.hasPrefix(group) || (parts.count == 2 && isName(String(parts[0])))
             guard isFree ? 1...400 ~= name.utf8.count : isName(name) else {

@@ -1,15 +1,15 @@
 import Posix
 
-/// Which tokens are believed, and what is taken from them.
+/// The settings of a JWT auth provider: which tokens it accepts and which claims it extracts.
 package struct TokenSettings: Equatable, Sendable {
-    /// Where the keys are by which tokens are verified.
+    /// The source of the keys that verify token signatures.
     package enum Keys: Hashable, Sendable {
         case url(String)
         case file(String)
         case text(String)
     }
 
-    /// A claim that has to have one of these values.
+    /// A claim that a token must have, with its allowed values.
     package struct Condition: Equatable, Sendable {
         package var claim: String
         package var values: [String]
@@ -20,7 +20,7 @@ package struct TokenSettings: Equatable, Sendable {
         }
     }
 
-    /// A field in which backends get a claim.
+    /// A request header that passes the value of a claim to backends.
     package struct Header: Equatable, Sendable {
         package var name: String
         package var claim: String
@@ -31,20 +31,21 @@ package struct TokenSettings: Equatable, Sendable {
         }
     }
 
-    /// Nil: tokens may name any.
+    /// The required value of the `iss` claim, or nil to accept any issuer.
     package var issuer: String?
-    /// A token has to be for one of them; empty: it may be for anybody.
+    /// The `aud` claim must contain one of these values. An empty list accepts any audience.
     package var audiences: [String]
     package var keys: Keys
     package var algorithms: [TokenAlgorithm]
-    /// By which clocks may differ.
+    /// The clock skew to tolerate when checking the `exp` and `nbf` claims.
     package var leeway: Nanoseconds
     package var conditions: [Condition]
     package var headers: [Header]
-    /// By which consumers are named.
+    /// The claim whose value names the consumer.
     package var consumerClaim: String
     package var groupsClaim: String?
-    /// Each of these characters separates groups in a claim that is one string. With nil, only scopes are split.
+    /// The characters that separate groups when the groups claim is a single string. If nil, only scope claims are
+    /// split.
     package var groupSeparators: String?
 
     package init(

@@ -1,7 +1,7 @@
 import Posix
 
 extension FieldGroup where Value == TokenSettings {
-    /// What an auth provider for JSON Web Tokens says.
+    /// The configuration keys of an auth provider of type `jwt`.
     static let token = FieldGroup(
         issuer, audiences, keys, algorithms, leeway, claims, claimHeaders, consumerClaim, groupsClaim, groupSeparators,
         make: {
@@ -79,7 +79,7 @@ extension FieldGroup where Value == TokenSettings {
 }
 
 extension Schema where Value == String {
-    /// The name of a claim, or a value.
+    /// The schema of a JWT claim's name or value.
     static var claimText: Schema {
         let noun = "a text of 1 to 256 bytes"
         return text(noun) { text throws(TextFault) in
@@ -124,7 +124,7 @@ extension Schema where Value == [TokenSettings.Condition] {
 }
 
 extension Schema where Value == [String] {
-    /// One value of a claim, or several.
+    /// The schema of a claim's allowed values: a single value or an array.
     fileprivate static var claimValues: Schema {
         let noun = "a text, a whole number, true or false, or a list of them"
         return Schema(.scalar(noun)) { node, reader in

@@ -18,7 +18,7 @@ extension JSON5Parser {
             right: "expected a \(Unicode.Scalar(quote)) at its end")
     }
 
-    /// What follows a backslash, which has been taken.
+    /// Parses an escape sequence whose backslash has already been consumed.
     private mutating func parseEscape(into text: inout [UInt8]) throws(JSON5SyntaxError) {
         let start = offset - 1
         guard let scalar = peekScalar else { return }
@@ -42,7 +42,8 @@ extension JSON5Parser {
         }
     }
 
-    /// The four digits after `\u`, and the second half when they are the first half of a surrogate pair.
+    /// Parses the four hexadecimal digits after `\u`. After a high surrogate, it also parses the escape of the low
+    /// surrogate.
     mutating func parseUnicodeEscape(from start: Int) throws(JSON5SyntaxError) -> Unicode.Scalar {
         let first = try parseHexDigits(4, from: start)
         if let scalar = Unicode.Scalar(first) { return scalar }
@@ -109,7 +110,8 @@ extension JSON5Parser {
         return JSON5Number(literal: literal, value: isNegative ? -magnitude : magnitude, integer: nil)
     }
 
-    /// Takes a decimal number without its sign and returns it with a digit on either side of the point.
+    /// Consumes an unsigned decimal number and returns its text, normalized so that a decimal point has a digit on each
+    /// side.
     private mutating func parseDecimal(from start: Int) throws(JSON5SyntaxError) -> String {
         let whole = takeDigits(radix: 10)
         if whole.utf8.count > 1 && whole.utf8.first == UInt8(ascii: "0") {
@@ -142,7 +144,7 @@ extension JSON5Parser {
         digits.utf8.reduce(0) { $0 * 16 + Double($1.hexadecimalValue ?? 0) }
     }
 
-    /// Doubles hold every whole number up to 2^53.
+    /// Converts the value to an integer if that is exact. A `Double` represents every integer only up to 2^53.
     private func wholeNumber(_ value: Double) -> Int? {
         abs(value) <= 9_007_199_254_740_992 ? Int(exactly: value) : nil
     }

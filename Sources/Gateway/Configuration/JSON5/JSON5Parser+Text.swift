@@ -1,10 +1,10 @@
 import Posix
 
 extension JSON5Parser {
-    /// The next byte, nil at the end of the text.
+    /// The next byte, or nil at the end of the input.
     var peek: UInt8? { offset < bytes.count ? bytes[offset] : nil }
 
-    /// The next character. The text is known to be UTF-8.
+    /// The next Unicode scalar, or nil at the end of the input. The input has already been validated as UTF-8.
     var peekScalar: Unicode.Scalar? {
         guard let first = peek else { return nil }
         if first < 0x80 { return Unicode.Scalar(first) }
@@ -23,13 +23,14 @@ extension JSON5Parser {
         JSON5SyntaxError(offset: offset, wrong: wrong, right: right)
     }
 
-    /// What comes next, for messages.
+    /// A description of the next character, for error messages.
     var found: String {
         guard let scalar = peekScalar else { return "the end of the file" }
         return scalar.isPrintable && scalar != " " ? "`\(scalar)`" : "the character \(scalar.codePoint)"
     }
 
-    /// Skips white space and comments up to the next token, which must exist: the container is still open.
+    /// Skips whitespace and comments inside an object or array. Throws if the input ends, because the container is
+    /// still open.
     mutating func skipBlanks(inside container: String, openedAt opening: Int) throws(JSON5SyntaxError) {
         try skipBlanks()
         guard offset == bytes.count else { return }
@@ -39,7 +40,7 @@ extension JSON5Parser {
             right: bracket == "{" ? "expected a `}` at its end" : "expected a `]` at its end")
     }
 
-    /// Skips white space and comments.
+    /// Skips whitespace and comments.
     mutating func skipBlanks() throws(JSON5SyntaxError) {
         while let scalar = peekScalar {
             if isBlank(scalar) {
@@ -87,7 +88,7 @@ extension JSON5Parser {
         scalar == "\n" || scalar == "\r" || scalar == "\u{2028}" || scalar == "\u{2029}"
     }
 
-    /// An IdentifierName of ECMAScript 5.1 (section 7.6); nil when none begins here.
+    /// Parses an ECMAScript 5.1 IdentifierName (section 7.6). Returns nil if none starts at the current offset.
     mutating func parseIdentifier() throws(JSON5SyntaxError) -> String? {
         var name = String.UnicodeScalarView()
         while let next = peekScalar {

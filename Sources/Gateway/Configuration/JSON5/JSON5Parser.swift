@@ -1,7 +1,7 @@
 /// Parses JSON5 (spec.json5.org, version 1.0.0): JSON with comments, trailing commas, unquoted keys, single quotes,
 /// hexadecimal numbers and escaped line ends.
 package struct JSON5Parser {
-    /// Upper limits, so that no text can exhaust memory or the stack.
+    /// Limits that prevent any input from exhausting memory or the stack.
     package enum Limit {
         package static let bytes = 3 << 20
         package static let depth = 64
@@ -10,7 +10,7 @@ package struct JSON5Parser {
     let bytes: [UInt8]
     var offset = 0
 
-    /// The one value of the text.
+    /// Parses a JSON5 document, which must contain exactly one value.
     package static func parse(_ bytes: [UInt8]) throws(JSON5SyntaxError) -> JSON5Value {
         guard bytes.count <= Limit.bytes else {
             throw JSON5SyntaxError(

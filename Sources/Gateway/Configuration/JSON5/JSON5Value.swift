@@ -1,4 +1,4 @@
-/// A value of a JSON5 text and its place there.
+/// A parsed JSON5 value with its position in the source text.
 package struct JSON5Value: Equatable, Sendable {
     package indirect enum Content: Equatable, Sendable {
         case null
@@ -6,17 +6,18 @@ package struct JSON5Value: Equatable, Sendable {
         case number(JSON5Number)
         case string(String)
         case array([JSON5Value])
-        /// In the order of the text; a key may occur twice, which the reader of the object has to refuse.
+        /// An object's members in source order. Duplicate keys are preserved, and the code that reads the object must
+        /// reject them.
         case object([JSON5Member])
     }
 
     package var content: Content
-    /// In bytes from the beginning of the text.
+    /// The byte offset in the source text at which the value starts.
     package var offset: Int
-    /// One past its last byte.
+    /// The offset just past the value's last byte in the source text.
     package var end: Int
 
-    /// The kind of the value with its article, for messages.
+    /// The value's type with its article, such as "a number", for error messages.
     package var kind: String {
         switch content {
         case .null: "null"
@@ -31,35 +32,35 @@ package struct JSON5Value: Equatable, Sendable {
 
 package struct JSON5Member: Equatable, Sendable {
     package var key: String
-    /// Where the key begins, in bytes from the beginning of the text.
+    /// The byte offset in the source text at which the key starts.
     package var keyOffset: Int
     package var value: JSON5Value
 }
 
 extension JSON5Member {
-    /// A key that the text leaves out, with a value that it has.
+    /// Creates a member for a key that a shorthand form implies. The key takes the source position of its value.
     init(implied key: String, _ value: JSON5Value) { self.init(key: key, keyOffset: value.offset, value: value) }
 }
 
 package struct JSON5Number: Equatable, Sendable {
-    /// As written.
+    /// The number as it is written in the source text.
     package var literal: String
-    /// May be infinite or not a number: JSON5 has words for both.
+    /// The numeric value, which may be infinite or NaN because JSON5 allows `Infinity` and `NaN`.
     package var value: Double
-    /// nil when the number is not whole or does not fit.
+    /// The value as an integer, or nil if it has a fraction or does not fit.
     package var integer: Int?
 }
 
-/// What is no JSON5, where, and what would be.
+/// A JSON5 syntax error with its position and a hint for fixing it.
 package struct JSON5SyntaxError: Error, Sendable {
-    /// In bytes from the beginning of the text.
+    /// The byte offset of the error in the source text.
     package var offset: Int
     package var wrong: String
     package var right: String
 }
 
 extension JSON5Value {
-    /// The first member of that key, nil when there is none or this is no object.
+    /// Returns the first member with this key, or nil if there is none or the value is not an object.
     func member(_ key: String) -> JSON5Member? {
         switch content {
         case .object(let members): members.first { $0.key == key }

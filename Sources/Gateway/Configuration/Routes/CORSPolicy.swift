@@ -1,29 +1,31 @@
 import Posix
 
-/// Which pages of other origins may ask, and what browsers let them do (Fetch Standard, "CORS protocol").
+/// The cross-origin requests that a route allows (Fetch Standard, "CORS protocol").
 package struct CORSPolicy: Hashable, Sendable {
     package enum Origins: Hashable, Sendable {
         case any
         case these([Origin])
     }
 
-    /// As browsers write it, in lower case and without a port that the scheme implies.
+    /// An allowed origin, serialized as browsers send it: in lowercase and without the scheme's default port.
     package enum Origin: Hashable, Sendable {
         case exact(String)
-        /// `https://*.example.org:8443` has the scheme `https://` and the suffix `.example.org:8443`.
+        /// Matches all subdomains. For example, `https://*.example.org:8443` has the scheme `https://` and the suffix
+        /// `.example.org:8443`.
         case wildcard(scheme: String, suffix: String)
     }
 
     package var origins: Origins
-    /// Nil: those that a page asks for.
+    /// The allowed methods, or nil to allow any method that a preflight asks for.
     package var methods: [String]?
-    /// Nil: those that a page asks for.
+    /// The allowed request headers, or nil to allow any headers that a preflight asks for.
     package var headers: [String]?
-    /// Fields of responses that pages may read beside the usual ones.
+    /// The response headers that scripts may read in addition to the CORS-safelisted ones.
     package var exposedHeaders: [String]
-    /// Whether cookies and other proofs of identity may come along; never with any origin.
+    /// Whether cross-origin requests may include cookies and other credentials. This is never true if every origin is
+    /// allowed.
     package var credentials: Bool
-    /// For which browsers remember the answer to a preflight.
+    /// The time for which browsers may cache a preflight response.
     package var maximumAge: Nanoseconds
 
     package init(

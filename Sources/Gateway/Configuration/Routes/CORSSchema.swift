@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == CORSPolicy? {
-    /// The `cors` object of a route.
     static let cors = object(
         origins, methods, headers, exposed, credentials, maximumAge,
         make: { origins, methods, headers, exposed, credentials, maximumAge in
@@ -61,7 +60,7 @@ extension Schema where Value == CORSPolicy? {
 private let anyOrigin = "*"
 
 extension CORSPolicy.Origin {
-    /// - Parameter text: as `Schema.corsOrigin` gives it.
+    /// Creates an origin from text that `Schema.corsOrigin` has validated and normalized.
     fileprivate init(_ text: String) {
         guard let range = text.firstRange(of: "://*.") else {
             self = .exact(text)
@@ -73,7 +72,7 @@ extension CORSPolicy.Origin {
 }
 
 extension Schema where Value == String {
-    /// As browsers write it.
+    /// The schema of an origin, which it normalizes to the form that browsers send.
     fileprivate static var corsOrigin: Schema {
         let noun =
             "an origin such as \"https://example.org\", \"https://*.example.org\" or \"http://localhost:3000\", or \"*\""

@@ -1,11 +1,11 @@
 import Posix
 
-/// Which responses of backends a route keeps for others.
+/// The response cache settings of a route.
 package struct CachePolicy: Hashable, Sendable {
-    /// What tells requests for different responses apart, beside scheme, host and path.
+    /// The parts of a request that go into the cache key in addition to scheme, host and path.
     package struct Key: Hashable, Sendable {
         package var query: Bool
-        /// Names of fields of requests.
+        /// The names of the request headers that are part of the cache key.
         package var headers: [String]
 
         package init(query: Bool = true, headers: [String] = []) {
@@ -14,14 +14,14 @@ package struct CachePolicy: Hashable, Sendable {
         }
     }
 
-    /// The longest body that is kept.
+    /// The maximum size of a response body that is cached.
     package var objectBytes: Int
-    /// For which responses are fresh that do not say; zero: they are not kept.
+    /// The freshness lifetime of responses that do not state one. If zero, such responses are not cached.
     package var lifetime: Nanoseconds
     package var key: Key
-    /// Whether requests with cookies get what is kept for all.
+    /// Whether requests with cookies may be served from the shared cache.
     package var ignoreCookies: Bool
-    /// Whether the node that owns a URL fetches it for the others.
+    /// Whether a node fetches a response through the peer that owns its URL instead of directly from a backend.
     package var askOtherNodes: Bool
 
     package init(

@@ -1,7 +1,6 @@
 import Posix
 
 extension Schema where Value == CachePolicy? {
-    /// The `cache` object of a route.
     static let cache = object(
         objectBytes, lifetime, key, ignoreCookies, askOtherNodes,
         make: { objectBytes, lifetime, key, ignoreCookies, askOtherNodes in

@@ -1,6 +1,6 @@
-/// Which responses of backends are compressed for clients, and how.
+/// The response compression settings of a route.
 package struct CompressionPolicy: Hashable, Sendable {
-    /// How much work goes into smaller bodies.
+    /// The compression level of each content coding. Higher levels spend more CPU time for smaller bodies.
     package struct Levels: Hashable, Sendable {
         package var zstd: Int
         package var br: Int
@@ -13,11 +13,12 @@ package struct CompressionPolicy: Hashable, Sendable {
         }
     }
 
-    /// The first one counts where the client likes several equally.
+    /// The allowed content codings in order of preference. The order breaks ties between codings that the client
+    /// accepts equally.
     package var encodings: [ContentCoding]
-    /// Media types in lower case; one `*` in each stands for anything.
+    /// The lowercase media types to compress. Each may contain one `*` wildcard.
     package var types: [String]
-    /// Shorter bodies go out as they are.
+    /// The minimum body size to compress. Smaller bodies are sent uncompressed.
     package var minimumBytes: Int
     package var levels: Levels
 

@@ -1,5 +1,4 @@
 extension Schema where Value == CompressionPolicy? {
-    /// The `compression` object of a route.
     static let compression = object(
         encodings, types, minimumBytes, levels,
         make: { encodings, types, minimumBytes, levels in
@@ -49,7 +48,7 @@ extension Schema where Value == CompressionPolicy.Levels {
 }
 
 extension Schema where Value == String {
-    /// In lower case.
+    /// The schema of a media type pattern, which it converts to lowercase.
     fileprivate static var mediaType: Schema {
         let noun = "a media type such as \"text/html\", \"text/*\" or \"application/*+json\""
         return text(noun) { text throws(TextFault) in

@@ -20,7 +20,7 @@ extension Schema where Value == HeaderEdits {
         }
     }
 
-    /// More would not fit into the buffers in which heads are written.
+    /// The maximum total size of a route's header edits. More would not fit in the buffers in which heads are written.
     private static var maximumBytes: Int { 8192 }
     private static var maximumNames: Int { 64 }
 
@@ -62,7 +62,7 @@ extension Schema where Value == HeaderEdits {
 }
 
 extension HeaderEdits {
-    /// Whether a field of requests means nothing to the gateway itself.
+    /// Returns true if the gateway does not itself interpret or set this request header, so that a route may edit it.
     static func isFreeInRequests(_ name: String) -> Bool {
         switch KnownField.named(name) {
         case .unknown, .proxyStatement: true
@@ -73,7 +73,7 @@ extension HeaderEdits {
         }
     }
 
-    /// In lower case.
+    /// The lowercase names of all headers that the edits mention.
     fileprivate var names: [String] {
         (set + add).map { $0.name.lowercased() } + (remove + keep).map { $0.lowercased() }
     }
@@ -99,7 +99,9 @@ extension Schema where Value == String {
     }
 }
 
-/// - Parameter isFree: whether it means nothing to the gateway itself.
+/// Throws unless `name` is a valid header name that may be used here.
+///
+/// - Parameter isAllowed: Returns false for headers that the gateway reserves for itself.
 func checkHeaderName(_ name: String, isFree: (String) -> Bool) throws(TextFault) {
     guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ByteSet.token.contains) else {
         throw TextFault(wrong: "\(quoted(name)) is not a header name", right: "use a name such as \"X-Env\"")

@@ -1,5 +1,5 @@
 extension Schema where Value == RouteMatch.Test {
-    /// What a value has to be.
+    /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {
         let others = Schema<RouteMatch.Test?>.object(
             .optional("prefix", Schema<String>.matchText, "Start of the value.").example("\"de\""),
@@ -29,7 +29,7 @@ extension Schema where Value == RouteMatch.Test {
 }
 
 extension Schema where Value == String {
-    /// The `path` object of a match.
+    /// The schema of the `path` object in a route's `match`.
     static let matchedPath = object(
         .required("regex", .pattern, "Regular expression that matches the whole normalized path.")
             .example("\"/users/[0-9]+\""), make: { $0 })
@@ -65,8 +65,8 @@ extension Schema where Value == String {
 }
 
 extension SchemaReader {
-    /// The first character of a text that has a backslash in front that the text itself does not have, where that looks like
-    /// a part of a regular expression.
+    /// Returns the first character in a string literal that looks like a regex escape but has only one backslash, as in
+    /// `\d`. JSON5 does not preserve such a backslash.
     fileprivate func lostEscape(in node: JSON5Value) -> String? {
         var literal = literal(of: node)
         while let start = literal.firstIndex(of: .backslash), let next = literal[(start + 1)...].first {

@@ -1,11 +1,12 @@
-/// A way in which the backends of a route may read a path differently from the gateway. The raw value is the name in files.
+/// A way in which a route's backends may interpret a path differently from the gateway. The raw value is the keyword in
+/// `pathReadings`.
 package enum PathReading: String, Hashable, Sendable, CaseIterable {
-    /// `%2F` and `%5C` separate segments.
+    /// The backend treats `%2F` and `%5C` as segment separators.
     case slashes
-    /// `;` and the rest of its segment are ignored.
+    /// The backend ignores `;` and the rest of that path segment.
     case parameters
-    /// The case of ASCII letters is ignored, also in the method.
+    /// The backend ignores the case of ASCII letters, in the method as well as the path.
     case letterCase = "case"
-    /// `%0A` at the end of the path is ignored.
+    /// The backend ignores `%0A` at the end of the path.
     case newline
 }

@@ -1,46 +1,46 @@
-/// Text with places for what a request says, such as `https://example.org{path}{query}`.
+/// A string with placeholders for values from the request, such as `https://example.org{path}{query}`.
 package struct RequestText: Hashable, Sendable {
-    /// What is known of a request. The raw value is the name in files.
+    /// A request value that a template can insert. The raw value is the name between the braces.
     package enum Variable: String, Hashable, Sendable, CaseIterable {
-        /// The host that was asked for, without a port.
+        /// The requested host, without a port.
         case host
-        /// The path that was asked for.
+        /// The requested path.
         case path
-        /// What the path has behind the route's: empty, or beginning with exactly one slash.
+        /// The remainder of the path after the route's prefix. It is empty or starts with exactly one slash.
         case rest
-        /// With its question mark; empty without a query.
+        /// The query including its question mark, or an empty string if the request has no query.
         case query
-        /// `http` or `https`.
+        /// The request's scheme, `http` or `https`.
         case scheme
-        /// The client's address.
+        /// The client's IP address.
         case client
         case requestId
-        /// The name of the consumer who asks; empty without one, and until it is known.
+        /// The name of the authenticated consumer. It is empty before authentication and if there is no consumer.
         case consumer
-        /// The whole address that was asked for, encoded so that it can stand in a query.
+        /// The complete requested URL, percent-encoded for use in a query.
         case url
     }
 
     package enum Piece: Hashable, Sendable {
-        /// Never empty, and never beside another one.
+        /// Literal text, which is never empty and never adjacent to another literal part.
         case text(String)
         case variable(Variable)
     }
 
     package private(set) var pieces: [Piece] = []
 
-    /// Text without any variable.
+    /// Creates a template of literal text, without parsing placeholders.
     package init(_ text: String) {
         if !text.isEmpty { pieces = [.text(text)] }
     }
 
-    /// The first word in braces that is no variable.
+    /// The error for the first placeholder in a template that names no known variable.
     package struct UnknownVariable: Error {
         package var word: String
     }
 
-    /// Only a word in braces is a variable, so that JSON and CSS are text. A second brace in front keeps one from being
-    /// read as such: `{{host}` is the text `{host}`.
+    /// Parses a template. Only an alphanumeric name in braces is a placeholder, so JSON and CSS remain literal. A
+    /// doubled opening brace escapes a placeholder: `{{host}` yields the text `{host}`.
     package init(parsing source: String) throws(UnknownVariable) {
         var text: [UInt8] = []
         var rest = Array(source.utf8)[...]

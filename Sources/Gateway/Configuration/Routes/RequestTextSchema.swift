@@ -1,5 +1,5 @@
 extension Schema where Value == RequestText {
-    /// Of an answer.
+    /// The schema of the body of a local response or error page.
     static var body: Schema {
         requestText("a text of at most \(RouteResponse.maximumBody) bytes") {
             $0.utf8.count <= RouteResponse.maximumBody
@@ -15,7 +15,8 @@ extension Schema where Value == RequestText {
 
     private static var maximumHeaderValue: Int { 4096 }
 
-    /// An address with scheme and host, or the path of one. What clients ask for never decides to whose host they are sent.
+    /// The schema of a redirect target: an absolute URL or a path. Client input must never be able to select another
+    /// host.
     static var redirectTarget: Schema {
         let noun = "an address such as \"https://example.org{path}{query}\", or a path such as \"/new{rest}\""
         let schema = requestText(noun) { text in
@@ -25,7 +26,7 @@ extension Schema where Value == RequestText {
             \.isRedirectTarget, wrong: "has no host, or a host that clients could choose", right: "use \(noun)")
     }
 
-    /// The same for clients of whom nobody knows yet who they are.
+    /// The schema of a sign-in redirect target. The client is not authenticated yet, so `{consumer}` is not allowed.
     static var signInTarget: Schema {
         redirectTarget.rule(
             { !$0.pieces.contains(.variable(.consumer)) },
@@ -53,7 +54,7 @@ extension Schema where Value == RequestText {
 
 extension RequestText {
     fileprivate var isRedirectTarget: Bool {
-        // How it could look; `@` stands for what is no part of a host.
+        // Expand the template with sample values. `@` marks the variables that must not be part of a host.
         let sample = pieces.map { piece in
             switch piece {
             case .text(let text): text
@@ -64,7 +65,7 @@ extension RequestText {
             case .variable(.client), .variable(.requestId), .variable(.consumer), .variable(.url): "@"
             }
         }.joined()
-        // Two slashes would begin a host.
+        // A leading `//` would start a host, as in a scheme-relative URL.
         if sample.hasPrefix("/") { return pieces.first.map { !$0.begins(with: "//") } ?? false }
         guard let scheme = ["https://", "http://"].first(where: sample.hasPrefix) else { return false }
         let host = sample.dropFirst(scheme.count).prefix { $0 != "/" && $0 != "?" }

@@ -1,34 +1,35 @@
-/// Which requests a route takes, and what happens to them.
+/// A rule that matches requests and says how to serve them.
 ///
-/// The most specific route wins whatever the order: an exact host before the longest matching wildcard before any
-/// host; among routes of the same host the longest path, exact ones first; among those of the same path the one with the
-/// most in `match`.
+/// The most specific route wins regardless of order. An exact host beats the longest matching wildcard, which beats any
+/// host. For the same host the longest path wins, exact paths first. For the same path the route with the most `match`
+/// conditions wins.
 package struct Route: Hashable, Sendable {
-    /// The raw value is the name in files.
+    /// How a route's paths are compared with the request path. The raw value is the keyword in the gateway file.
     package enum PathType: String, Hashable, Sendable, CaseIterable {
-        /// Whole segments: `/api` matches `/api` and `/api/users` but not `/apis`.
+        /// Matches a prefix of whole segments: `/api` matches `/api` and `/api/users` but not `/apis`.
         case prefix
         case exact
     }
 
-    /// Nil: it is called by what it takes, see `label`.
+    /// The configured name of the route. If nil, `label` derives one from what the route matches.
     package var name: String?
-    /// Never empty.
+    /// The hosts that the route matches. The list is never empty.
     package var hosts: [HostPattern]
-    /// Never empty. Each begins with `/` and has no trailing one, except `/` itself and exact ones.
+    /// The paths that the route matches. The list is never empty. Each path starts with `/`, and only `/` itself and
+    /// exact paths may end with one.
     package var paths: [String]
     package var pathType: PathType
     package var match: RouteMatch
-    /// The names of those whose requests it takes; empty: all of them.
+    /// The names of the listeners that the route applies to. An empty list means all listeners.
     package var listeners: [String]
-    /// Whether it counts among the routes of every host. Otherwise one for any host takes what no route of the asked host
-    /// takes.
+    /// Whether this route for any host competes with each host's own routes. If false, it only gets requests that no
+    /// route for their host matches.
     package var everyHost: Bool
     package var action: RouteAction
-    /// How its upstreams are used.
+    /// The route's overrides of its upstreams' timeouts and retries.
     package var policy: RoutePolicy
     package var behavior: RouteBehavior
-    /// Whether its requests are answered where all others are sent to another listener.
+    /// Whether the route is served even on a listener that redirects all other requests with `redirectTo`.
     package var precedesRedirects = false
 
     package init(
@@ -53,7 +54,7 @@ package struct Route: Hashable, Sendable {
         self.init(hosts: [host], paths: [path], action: .upstream(upstream), policy: policy)
     }
 
-    /// The upstreams that answer its requests, without the mirror's.
+    /// The names of the upstreams that serve this route's requests, excluding the mirror.
     package var upstreams: [String] {
         switch action {
         case .upstream(let name): [name]
@@ -62,7 +63,7 @@ package struct Route: Hashable, Sendable {
         }
     }
 
-    /// How metrics, log and messages call it. No two routes of a configuration have the same.
+    /// The route's name in metrics, logs and messages. It is unique within a configuration.
     package var label: String {
         if let name { return name }
         var parts = [hosts[0].description, paths[0]]
@@ -72,12 +73,12 @@ package struct Route: Hashable, Sendable {
     }
 }
 
-/// Which `Host` values a route takes. Names are in lower case and carry no port.
+/// A pattern for the `Host` values that a route matches. Names are lowercase and have no port.
 package enum HostPattern: Hashable, Sendable, CustomStringConvertible {
     case any
     case exact(String)
-    /// `.wildcard("example.org")` is written `*.example.org`: any name of one or more labels before the suffix,
-    /// not the suffix itself.
+    /// Matches names with one or more labels before the suffix, but not the suffix itself. `.wildcard("example.org")`
+    /// is written `*.example.org`.
     case wildcard(String)
 
     package var description: String {

@@ -1,8 +1,9 @@
-/// Who answers the requests of a route.
+/// How a route serves its requests: by proxying, redirecting or responding locally.
 package enum RouteAction: Hashable, Sendable {
-    /// A backend of the upstream with this name.
+    /// Proxies the request to the upstream with this name.
     case upstream(String)
-    /// A backend of one of several upstreams. A client stays with one of them while the weights stay the same.
+    /// Proxies the request to one of several upstreams by weight. A client stays with the same upstream until the
+    /// weights change.
     case split([WeightedUpstream])
     case redirect(RouteRedirect)
     case respond(RouteResponse)
@@ -10,7 +11,7 @@ package enum RouteAction: Hashable, Sendable {
 
 package struct WeightedUpstream: Hashable, Sendable {
     package var upstream: String
-    /// In relation to the others, 0…1000; one of them at least is not 0.
+    /// The upstream's relative share of a traffic split, 0…1000. At least one weight in a split is not 0.
     package var weight: Int
 
     package init(upstream: String, weight: Int) {
@@ -20,9 +21,9 @@ package struct WeightedUpstream: Hashable, Sendable {
 }
 
 package struct RouteRedirect: Hashable, Sendable {
-    /// An address with its scheme, or a path.
+    /// The redirect target: an absolute URL or a path.
     package var to: RequestText
-    /// 301, 302, 303, 307 or 308.
+    /// The redirect status: 301, 302, 303, 307 or 308.
     package var status: Int
 
     package init(to: RequestText, status: Int = RouteRedirect.standardStatus) {
@@ -30,16 +31,17 @@ package struct RouteRedirect: Hashable, Sendable {
         self.status = status
     }
 
-    /// The client keeps method and body, and asks here again the next time.
+    /// The default redirect status. With 307, the client preserves method and body and does not cache the redirect.
     package static let standardStatus = 307
 }
 
-/// What the gateway answers by itself.
+/// The local response that a route with `respond` sends without contacting a backend.
 package struct RouteResponse: Hashable, Sendable {
     package var status: Int
-    /// Nil: the gateway's own page for an error, and nothing for another status.
+    /// The response body. If nil, an error status gets the gateway's built-in error page and any other status gets an
+    /// empty body.
     package var body: RequestText?
-    /// The value of `Content-Type`.
+    /// The value of the `Content-Type` header.
     package var type: String
 
     package init(status: Int = 200, body: RequestText? = nil, type: String = RouteResponse.standardType) {
@@ -49,6 +51,6 @@ package struct RouteResponse: Hashable, Sendable {
     }
 
     package static let standardType = "text/plain; charset=utf-8"
-    /// Of one body, placeholders included.
+    /// The maximum size of a body template, including its placeholders.
     package static let maximumBody = 65_536
 }

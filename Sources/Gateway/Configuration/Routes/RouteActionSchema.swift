@@ -1,6 +1,7 @@
 import Posix
 
-/// Who answers: exactly one of four keys says that.
+/// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect` and `respond`
+/// specifies.
 enum RouteActionSchema {
     static let upstream = Field<String?>.optional(
         "upstream", Schema<String>.upstreamName,
@@ -76,7 +77,7 @@ extension Schema where Value == [WeightedUpstream] {
 }
 
 extension Schema where Value == String {
-    /// The name of an upstream, or a backend that needs no more than its address.
+    /// The schema of a reference to an upstream: its name, or the address of a single backend as a shorthand.
     static var upstreamName: Schema {
         let named = name.reference(to: "upstreams[].name", "upstream")
         let address = Schema<HostPort>.backendAddress
@@ -90,7 +91,7 @@ extension Schema where Value == String {
 }
 
 extension GatewayConfiguration {
-    /// The upstreams that routes name by their only backend.
+    /// Returns the implicit single-backend upstreams for routes that give an address instead of an upstream name.
     static func upstreams(namedByAddressIn routes: [Route]) -> [Upstream] {
         let names = Set(routes.flatMap { $0.upstreams + ($0.behavior.mirror.map { [$0.upstream] } ?? []) })
         return names.sorted().compactMap { name in

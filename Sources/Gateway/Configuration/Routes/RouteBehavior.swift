@@ -1,35 +1,38 @@
 import Posix
 
-/// What a route does with its requests beside sending them somewhere.
+/// The access rules and transformations that a route applies to requests and responses, apart from choosing their
+/// destination.
 package struct RouteBehavior: Hashable, Sendable {
     package var rewrite: RouteRewrite
     package var requestHeaders: HeaderEdits
     package var responseHeaders: HeaderEdits
-    /// Whether responses get the fields that tell browsers to be careful.
+    /// Whether to add `X-Content-Type-Options`, `X-Frame-Options` and `Referrer-Policy` to responses.
     package var securityHeaders: Bool
-    /// The only clients that are served; empty: all that `deny` does not have.
+    /// The client networks that are allowed. An empty list allows every client that `deny` does not match.
     package var allow: [IPNetwork]
     package var deny: [IPNetwork]
-    /// Nil: the gateway gives pages of other origins no permission, and what backends say of it is passed on.
+    /// The CORS policy. If nil, the gateway grants no cross-origin access itself and passes on the backends' CORS
+    /// headers.
     package var cors: CORSPolicy?
-    /// The first one that has a status counts; those for the fewest come first.
+    /// The custom error pages, with the narrowest status range first. The first page that covers a status applies.
     package var errors: [ErrorPage]
-    /// The longest body of a request; nil: as for all clients.
+    /// The maximum size of a request body, or nil to use the limit for all clients.
     package var bodyBytes: UInt64?
-    /// Whether its requests are in the access log.
+    /// Whether the route's requests are written to the access log.
     package var accessLog: Bool
     package var mirror: RouteMirror?
-    /// The names of limits that all have to admit a request.
+    /// The names of the rate limits, all of which must admit a request.
     package var rateLimits: [String]
-    /// Each suffices; empty: everybody may ask.
+    /// The accepted authentication methods, any one of which suffices. An empty list requires no authentication.
     package var auth: [AuthMethod]
-    /// Names, and groups as `group:NAME`; empty: every consumer may ask.
+    /// The allowed consumers, by name or as `group:NAME`. An empty list allows every consumer.
     package var consumers: [String]
-    /// Nil: clients get what backends send.
+    /// The compression settings, or nil to pass response bodies on unchanged.
     package var compression: CompressionPolicy?
-    /// Nil: nothing is kept for others.
+    /// The cache settings, or nil if the route caches nothing.
     package var cache: CachePolicy?
-    /// A request is refused if one of these readings of it reaches access rules that this route lacks.
+    /// The ways in which backends might interpret a path. A request is rejected if, interpreted in one of these ways,
+    /// it would reach access rules that this route lacks.
     package var pathReadings: [PathReading]
 
     package init(
@@ -62,12 +65,12 @@ package struct RouteBehavior: Hashable, Sendable {
     package static let none = RouteBehavior()
 }
 
-/// What backends see in place of what clients asked for.
+/// The changes that a route makes to the path and host of a request before proxying it.
 package struct RouteRewrite: Hashable, Sendable {
-    /// Takes the place of the route's path, in whole segments; without a trailing slash, except `/` itself. For `/api` and
-    /// the prefix `/`, `/api/users` becomes `/users`, and `/api` becomes `/`.
+    /// The replacement for the route's path prefix, in whole segments. It has no trailing slash unless it is `/`. With
+    /// the route `/api` and the prefix `/`, `/api/users` becomes `/users` and `/api` becomes `/`.
     package var prefix: String?
-    /// The `Host` field, perhaps with a port.
+    /// The `Host` header to send to backends, optionally with a port.
     package var host: String?
 
     package init(prefix: String? = nil, host: String? = nil) {
@@ -78,15 +81,15 @@ package struct RouteRewrite: Hashable, Sendable {
     package static let none = RouteRewrite()
 }
 
-/// Changes of the fields of a head. Whatever its case, a name is in one of the three lists only, and in `set` and `remove`
-/// once.
+/// The changes that a route makes to request or response headers. Ignoring case, a name appears in only one list, and
+/// at most once in `set` or `remove`.
 package struct HeaderEdits: Hashable, Sendable {
-    /// Take the place of all fields of their names.
+    /// The headers to set, replacing all existing headers with the same name.
     package var set: [HeaderLine]
-    /// Come beside those of their names.
+    /// The headers to add alongside any existing headers with the same name.
     package var add: [HeaderLine]
     package var remove: [String]
-    /// Clients may send these request headers although auth providers of other routes set them.
+    /// The request headers that clients may send even though the auth providers of other routes set them.
     package var keep: [String]
 
     package init(set: [HeaderLine] = [], add: [HeaderLine] = [], remove: [String] = [], keep: [String] = []) {
@@ -109,14 +112,14 @@ package struct HeaderLine: Hashable, Sendable {
     }
 }
 
-/// What clients see in place of an error, whose status stays.
+/// A custom body that replaces the body of an error response. The status does not change.
 package struct ErrorPage: Hashable, Sendable {
-    /// Within 400…599.
+    /// The statuses that the error page covers, within 400…599.
     package var statuses: ClosedRange<Int>
     package var body: RequestText
-    /// The value of `Content-Type`.
+    /// The value of the `Content-Type` header.
     package var type: String
-    /// Whether it takes the place of what backends answer, too, not only of the gateway's own errors.
+    /// Whether the page also replaces error responses from backends, not only the gateway's local error responses.
     package var ofBackends: Bool
 
     package init(
@@ -130,10 +133,10 @@ package struct ErrorPage: Hashable, Sendable {
     }
 }
 
-/// An upstream that gets copies of requests, and whose answers nobody waits for.
+/// An upstream that receives copies of a route's requests. Its responses are discarded and never delay the client.
 package struct RouteMirror: Hashable, Sendable {
     package var upstream: String
-    /// Of the requests, 1…100.
+    /// The percentage of requests to mirror, 1…100.
     package var percent: Int
 
     package init(upstream: String, percent: Int = 100) {

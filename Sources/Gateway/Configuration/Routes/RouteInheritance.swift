@@ -1,12 +1,12 @@
-/// Gives the routes of a gateway file what its `policies` and `routeDefaults` say, before they are read. So every value is
-/// checked where it counts, and messages name the line that it comes from.
+/// Merges the `policies` and `routeDefaults` of a gateway file into its routes before the schema reads them. Every
+/// value is thus validated where it takes effect, and messages name the line that it came from.
 ///
-/// The nearer wins: route, policy, defaults. Objects are merged key by key, and headers one by one.
+/// A route overrides its policies, which override the defaults. Objects are merged key by key, and headers one by one.
 struct RouteInheritance {
     private var policies: [String: JSON5Value] = [:]
     private var defaults: [JSON5Member] = []
 
-    /// The same file with routes that say all by themselves.
+    /// Returns the file with the inherited settings merged into each route.
     static func resolve(_ file: JSON5Value, _ reader: inout SchemaReader) -> JSON5Value {
         guard case .object(var members) = file.content, let routes = members.firstIndex(where: { $0.key == "routes" }),
             case .array(let elements) = members[routes].value.content
@@ -21,7 +21,8 @@ struct RouteInheritance {
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)
     }
 
-    /// What is no good by itself is reported there, and not once more for each route.
+    /// Collects the valid policies and defaults. Invalid ones are skipped, so that they are reported once at their
+    /// definition rather than for each route.
     private init(_ file: JSON5Value, _ reader: SchemaReader) {
         if case .array(let elements)? = file.member("policies")?.value.content {
             for policy in elements {
@@ -66,7 +67,7 @@ struct RouteInheritance {
         }
     }
 
-    // Merging.
+    // MARK: Merging
 
     private static func merged(_ near: [JSON5Member], over far: [JSON5Member]) -> [JSON5Member] {
         var result = near
@@ -90,14 +91,15 @@ struct RouteInheritance {
         return JSON5Value(content: .object(members), offset: near.offset, end: near.end)
     }
 
-    /// The long form of what may be written shorter.
+    /// Expands the string shorthand of `rewrite` to its object form. Other values are returned unchanged.
     private static func whole(_ value: JSON5Value, of key: String) -> JSON5Value {
         guard key == "rewrite", case .string = value.content else { return value }
         let prefix = JSON5Member(implied: "replacePrefix", value)
         return JSON5Value(content: .object([prefix]), offset: value.offset, end: value.end)
     }
 
-    /// A header that the nearer one names at all is its own.
+    /// Merges two sets of header edits. If `overrides` mentions a header in any list, all edits of that header in
+    /// `base` are dropped.
     private static func mergedHeaders(_ near: [JSON5Member], over far: [JSON5Member]) -> [JSON5Member] {
         let named = Set(near.flatMap { headerNames(in: $0.value) })
         var result = near
@@ -122,7 +124,7 @@ struct RouteInheritance {
         return result
     }
 
-    /// In lower case.
+    /// Returns the lowercase header names in a `set`, `add`, `remove` or `keep` value.
     private static func headerNames(in value: JSON5Value) -> [String] {
         switch value.content {
         case .object(let lines): lines.map { $0.key.lowercased() }
@@ -132,7 +134,7 @@ struct RouteInheritance {
         }
     }
 
-    /// A key that both say, with those that it is in.
+    /// Returns the dotted path of the first key that both objects set, or nil if there is none.
     private static func firstConflict(_ one: [JSON5Member], _ other: [JSON5Member]) -> String? {
         for member in one {
             guard let same = other.first(where: { $0.key == member.key }) else { continue }

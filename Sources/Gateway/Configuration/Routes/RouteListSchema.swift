@@ -1,5 +1,4 @@
 extension Schema where Value == [Route] {
-    /// The `routes` of a gateway file.
     static let routes = {
         let list = array(of: .route, count: 0...GatewayConfiguration.Limit.routes)
         return Schema(list.shape, write: list.write) { node, reader in

@@ -1,5 +1,6 @@
 extension Route {
-    /// Among routes with the same host and path the highest is asked first: more conditions before fewer, then by their kinds.
+    /// The precedence among routes with the same host and path. The highest rank is tried first. More conditions rank
+    /// higher, and the kinds of condition break ties.
     var rank: Int {
         let conditions = match.headers + match.query
         let strength = conditions.reduce(0) { sum, condition in
@@ -20,7 +21,7 @@ extension Route {
         return rank * 256 + strength
     }
 
-    /// Whether no request can be taken by both, as far as their conditions say.
+    /// Returns true if the conditions of the two routes prove that no request can match both.
     func excludes(_ other: Route) -> Bool {
         if !listeners.isEmpty, !other.listeners.isEmpty, Set(listeners).isDisjoint(with: other.listeners) {
             return true

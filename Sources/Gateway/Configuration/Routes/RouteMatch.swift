@@ -1,7 +1,7 @@
-/// What a request must have beside host and path for a route to take it.
+/// The conditions, beyond host and path, that a request must meet to match a route.
 package struct RouteMatch: Hashable, Sendable {
     package struct Condition: Hashable, Sendable {
-        /// Of a header, in any case, or of a query's parameter.
+        /// The name of a header (case-insensitive) or of a query parameter.
         package var name: String
         package var test: Test
 
@@ -11,21 +11,21 @@ package struct RouteMatch: Hashable, Sendable {
         }
     }
 
-    /// Of a value; of several headers or parameters with one name the first counts.
+    /// A test on the value of a header or query parameter. If the name occurs several times, the first value is tested.
     package enum Test: Hashable, Sendable {
         case equal(String)
         case present
         case absent
         case prefix(String)
-        /// The whole value.
+        /// The regular expression must match the whole value.
         case regex(String)
     }
 
-    /// Empty: all of them. `GET` takes `HEAD` too.
+    /// The methods that match. An empty list matches all methods, and `GET` also matches `HEAD`.
     package var methods: [String]
     package var headers: [Condition]
     package var query: [Condition]
-    /// A regular expression for the whole path in its normal form.
+    /// A regular expression that must match the whole normalized path.
     package var path: String?
 
     package init(methods: [String] = [], headers: [Condition] = [], query: [Condition] = [], path: String? = nil) {

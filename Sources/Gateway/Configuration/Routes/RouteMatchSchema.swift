@@ -1,5 +1,4 @@
 extension Schema where Value == RouteMatch {
-    /// The `match` object of a route.
     static let routeMatch = object(
         .optional(
             "methods", .array(of: .method.distinct(), count: 0...16), default: [],

@@ -1,6 +1,5 @@
-/// Routes that no request can get to. They do no harm, but are hardly what somebody wanted.
+/// Detects routes that no request can reach. Such routes are harmless but almost certainly a mistake.
 extension GatewayConfiguration {
-    /// One line for each.
     package var unreachableRoutes: [String] {
         let mayCollide = routes.contains { !Reading(changingPathsOf: $0).isEmpty }
         let finder = mayCollide ? RouteFinder(routes, rateLimits: rateLimits) : nil
@@ -12,7 +11,8 @@ extension GatewayConfiguration {
         }
     }
 
-    /// An open `/Docs` beside a protected `/docs` refuses even the requests for its own path.
+    /// Returns a warning if the route rejects requests for its own path, as an unprotected `/Docs` does next to a
+    /// protected `/docs`.
     private func refusedPath(of index: Int, _ finder: RouteFinder) -> String? {
         let route = routes[index]
         let host =

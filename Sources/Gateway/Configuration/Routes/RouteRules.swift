@@ -1,13 +1,14 @@
-/// What routes may not say together with the rest of the file.
+/// Validation rules that check routes against the rest of the gateway file.
 extension GatewayConfiguration {
-    /// A PROXY header tells a backend whose connection it is, and copies of many clients' requests share one.
+    /// Whether no route mirrors to an upstream that uses the PROXY protocol. A PROXY header names a single client, but
+    /// mirrored requests of many clients share a connection.
     var haveMirrorsNoProxyHeader: Bool {
         let introduced = Set(upstreams.lazy.filter { $0.proxyProtocol != nil }.map(\.name))
         let mirrored = introduced.isEmpty ? [] : routes.compactMap { $0.behavior.mirror?.upstream }
         return introduced.isDisjoint(with: mirrored)
     }
 
-    /// The header with the request's ID is the gateway's own.
+    /// Whether no route edits the request ID header, which the gateway manages unless request IDs are off.
     var leaveRoutesTheRequestID: Bool {
         if tracing.requestID == .off { return true }
         let name = tracing.requestIDField.lowercased()

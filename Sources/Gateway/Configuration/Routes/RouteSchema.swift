@@ -1,7 +1,7 @@
 import Posix
 
 extension Schema where Value == Route {
-    /// An element of `routes` in a gateway file, after it got what policies say.
+    /// The schema of an element of `routes`, read after policies and defaults have been merged into it.
     static let route = object(
         of: places, RouteActionSchema.group, policies, RouteSettings.group
     ) { (places: Places, action: RouteAction, _: [String], settings: RouteSettings) in
@@ -16,7 +16,7 @@ extension Schema where Value == Route {
         at: "consumers", { $0.behavior.consumers.isEmpty || !$0.behavior.auth.isEmpty },
         wrong: "nobody is asked who they are", right: "add auth: [\"key\"]")
 
-    /// Which requests a route takes.
+    /// A route's name and the keys that select which requests it matches.
     private struct Places: Sendable {
         var name: String?
         var hosts: [HostPattern]
@@ -27,7 +27,8 @@ extension Schema where Value == Route {
         var everyHost: Bool
     }
 
-    /// They are in the settings by now.
+    /// The route's `policies` key. It is only validated here, because `RouteInheritance` has already merged the
+    /// settings into the route.
     private static let policies = FieldGroup(
         Field<[String]>.optional(
             "policies",

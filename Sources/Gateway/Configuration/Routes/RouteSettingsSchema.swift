@@ -1,6 +1,7 @@
 import Posix
 
-/// What a route says beside which requests it takes and who answers them: the part that policies and defaults can say.
+/// The route settings that policies and `routeDefaults` can also supply: everything except request matching and the
+/// action.
 struct RouteSettings: Sendable {
     var policy: RoutePolicy
     var behavior: RouteBehavior
@@ -20,23 +21,21 @@ struct RouteSettings: Sendable {
                     compression: compression, cache: cache, pathReadings: pathReadings))
         })
 
-    /// Those that say something of requests on their way to a backend.
+    /// The route keys that only apply to requests that are proxied to a backend.
     static let keysForBackends: Set = [
         "timeouts", "retries", "retryPolicy", "rewrite", "requestHeaders", "mirror", "pathReadings",
     ]
 
-    /// An element of `policies`.
     static let policySchema = Schema.object(
         of: FieldGroup(name, make: { $0 }), group
     ) { (name: String, _: RouteSettings) in name }
 
-    /// `routeDefaults`.
     static let defaultsSchema = Schema.object(of: group)
 
-    /// Of one route.
+    /// The maximum number of policies that one route can list.
     static let maximumPolicies = 16
 
-    /// For the documentation of both.
+    /// The comma-separated keys that a policy can set, for the configuration reference.
     static let keys = group.fields.map(\.key).joined(separator: ", ")
 
     static let none = RouteSettings(policy: .none, behavior: .none)

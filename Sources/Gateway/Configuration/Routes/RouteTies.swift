@@ -1,14 +1,15 @@
-/// Two routes that take the same requests, so that only their order could decide: it never does.
+/// A conflict between two routes that match the same requests equally well. File order never breaks the tie, so this is
+/// an error.
 struct RouteTie: Equatable {
     enum Kind: Equatable {
-        /// Both have all in common that decides.
+        /// The two routes have the same host, path, conditions and listeners.
         case same(place: String)
         case ambiguous
-        /// So many routes of one host and path that a request could not be compared with all of them.
+        /// One host and path has too many routes to compare each request with all of them.
         case tooMany(place: String)
     }
 
-    /// Their places in the file.
+    /// The index of the earlier conflicting route in the file. `second` is the index of the later one.
     var first: Int
     var second: Int
     var kind: Kind
@@ -31,7 +32,7 @@ struct RouteTie: Equatable {
 
     static let mostPerPlace = 256
 
-    /// At most one for each route.
+    /// Returns the conflicts among the routes, at most one for each route.
     static func find(in routes: [Route]) -> [RouteTie] {
         var places: [Place: [Int]] = [:]
         places.reserveCapacity(routes.count)
@@ -61,7 +62,7 @@ struct RouteTie: Equatable {
     }
 }
 
-/// Where a route is looked for.
+/// The host, path and path type under which a route is looked up.
 private struct Place: Hashable, CustomStringConvertible {
     var host: HostPattern
     var path: String

@@ -1,6 +1,6 @@
-/// A change of one upstream's share of a route, in the text of a gateway file.
+/// An edit to one upstream's weight in a route's traffic split, applied to the source text of a gateway file.
 package struct RouteWeightEdit: Equatable, Sendable {
-    /// The route's name, its path, host and path as in `example.org/api`, or what metrics call it.
+    /// Identifies the route by its name, its path, its host and path as in `example.org/api`, or its label in metrics.
     package var route: String
     package var upstream: String
     package var weight: Int
@@ -14,15 +14,15 @@ package struct RouteWeightEdit: Equatable, Sendable {
     package static let weights = 0...1000
 
     package enum Refusal: Error, Equatable, Sendable {
-        /// No route with a split is called so.
+        /// No route with a traffic split has this name.
         case unknownRoute(String, known: [String])
         case ambiguousRoute(String, known: [String])
         case unknownUpstream(String, route: String, known: [String])
         case unreadable
     }
 
-    /// The text with the change made; nil when it says so already. Whether the result is a good gateway file is for its
-    /// reader to judge.
+    /// Returns the edited source text, or nil if the text already has this weight. The caller must validate the result
+    /// as a gateway file.
     package func applied(to source: String) throws(Refusal) -> String? {
         let bytes = Array(source.utf8)
         guard let root = try? JSON5Parser.parse(bytes), let routes = root["routes"]?.elements else { throw .unreadable }
@@ -41,13 +41,13 @@ package struct RouteWeightEdit: Equatable, Sendable {
         return bytes.replacing([share.replacement(givingWeight: weight, behind: "upstream")])
     }
 
-    /// What a route may be called, the most exact first.
+    /// Returns the names by which a route can be identified, the most specific first.
     private static func names(of route: JSON5Value) -> [String] {
         func texts(_ key: String) -> [String] {
             route[key].map { $0.elements?.compactMap(\.string) ?? [$0.string].compactMap(\.self) } ?? []
         }
         let (hosts, paths) = (texts("host"), texts("path"))
-        // As in metrics, logs and `gwnode top`.
+        // These labels have the form that metrics, logs and `gwnode top` use.
         let labels = (hosts.isEmpty ? ["*"] : hosts).flatMap { host in paths.map { "\(host) \($0)" } }
         return texts("name") + hosts.flatMap { host in paths.map { host + $0 } } + paths + labels
     }

@@ -1,16 +1,16 @@
-/// Something in a configuration file that is not as it should be.
+/// An error in a configuration file, with its position and a hint for fixing it.
 package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertible {
-    /// The file's name as it was given.
+    /// The file name as the user gave it.
     package var file: String
-    /// From 1.
+    /// The 1-based line number.
     package var line: Int
-    /// In characters, from 1.
+    /// The 1-based column, counted in characters.
     package var column: Int
-    /// Where in the structure, as `upstreams[0].backends[2].weight`; `syntax` when the structure is unreadable and
-    /// `file` for the whole of it.
+    /// The key path of the invalid value, such as `upstreams[0].backends[2].weight`. It is `syntax` for a parse error
+    /// and `file` for a problem with the whole file.
     package var path: String
     package var wrong: String
-    /// What would be right, or what to do.
+    /// Describes a valid value or tells the user how to fix the problem.
     package var right: String
 
     static func isBefore(_ one: ConfigurationProblem, _ other: ConfigurationProblem) -> Bool {
@@ -20,7 +20,7 @@ package struct ConfigurationProblem: Equatable, Sendable, CustomStringConvertibl
     package var description: String { "\(file):\(line):\(column): \(path): \(wrong); \(right)" }
 }
 
-/// Everything that is wrong with a file, in the order of the file; never empty.
+/// All problems in a configuration file, in file order. The list is never empty.
 package struct ConfigurationProblems: Error, Sendable, CustomStringConvertible {
     package var problems: [ConfigurationProblem]
 

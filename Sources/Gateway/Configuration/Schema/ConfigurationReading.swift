@@ -1,26 +1,26 @@
 import Posix
 
-/// What a configuration file came to.
+/// A validated configuration file, with its warnings and the feature level that it requires.
 package struct ConfigurationReading<Value: Sendable>: Sendable {
-    /// What the text is read for.
+    /// Whether a configuration is newly submitted or already stored, which decides how strictly it is validated.
     package enum Age: Sendable {
-        /// Somebody wants it to be served from now on.
+        /// The configuration is being submitted, so all current validation rules apply.
         case new
-        /// It is served already: what earlier programs accepted is accepted for ever.
+        /// The configuration is already in use. Anything that an earlier gwnode version accepted must remain accepted.
         case stored
     }
 
     package var value: Value
-    /// What would be refused if the text were new.
+    /// The problems that would reject this configuration if it were newly submitted.
     package var warnings: [ConfigurationProblem]
-    /// Nil where every released program reads the text.
+    /// The feature level that the configuration requires, or nil if every released gwnode version can read it.
     package var need: LevelNeed?
 }
 
-/// Something that programs below a level do not know.
+/// A feature in use, and the minimum feature level that nodes need in order to support it.
 package struct LevelNeed: Equatable, Sendable {
     package var level: FeatureLevel
-    /// As an operator knows it: a key of the gateway file, say.
+    /// The feature's name as an operator knows it, such as a key of the gateway file.
     package var what: String
 
     package init(level: FeatureLevel, what: String) {

@@ -1,4 +1,4 @@
-/// Both configuration files described in Markdown, from the schemas that read them.
+/// Generates the Markdown reference for the node file and the gateway file from their schemas.
 package enum ConfigurationReference {
     package static var markdown: String {
         var reference = ReferenceWriter()
@@ -28,16 +28,16 @@ package enum ConfigurationReference {
     }
 }
 
-/// Writes one section for each kind of object, outer ones first.
+/// Writes the configuration reference, with one section for each kind of object and outer objects first.
 private struct ReferenceWriter {
     private struct Section: Equatable {
-        /// Where the object stands, as `upstreams[].health`; empty for the file itself.
+        /// The key path of the object, such as `upstreams[].health`. It is empty for the top level of the file.
         var path: String
         var fields: [FieldShape]
     }
 
     private(set) var text = ""
-    /// Each section once, with which of several alternatives it belongs to.
+    /// The distinct sections to write, each with the tag values that select it if the object has alternatives.
     private var sections: [(section: Section, condition: String?)] = []
 
     mutating func write(_ file: String, _ shape: SchemaShape) {
@@ -76,7 +76,7 @@ private struct ReferenceWriter {
         }
     }
 
-    /// Alternatives with the same keys belong together; by their first word.
+    /// Groups the tag values whose alternatives have the same keys, and sorts the groups by their first tag value.
     private func grouped(_ alternatives: [String: [FieldShape]]) -> [(fields: [FieldShape], words: [String])] {
         Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
             .map { (fields: $0.key, words: $0.value) }

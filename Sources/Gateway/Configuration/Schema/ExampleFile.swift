@@ -1,5 +1,5 @@
 extension ConfigurationReference {
-    /// A gateway file with all that routes can do. It is good as it stands.
+    /// A complete, valid gateway file that demonstrates the features of routes.
     package static let example = """
         {
           virtualAddresses: ["192.0.2.10"],

@@ -1,20 +1,18 @@
 import Posix
 
-/// One key of an object with the schema of its value.
+/// One key of a configuration object, with the schema of its value.
 struct Field<Value: Sendable>: Sendable {
     private(set) var erased: AnyField
 
     var shape: FieldShape { erased.shape }
     var key: String { shape.key }
 
-    /// A key that must be there.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func required(_ key: String, _ schema: Schema<Value>, _ documentation: String) -> Field {
         let shape = FieldShape(key: key, shape: schema.shape, isRequired: true, documentation: documentation)
         return Field(erased: AnyField(shape, schema))
     }
 
-    /// A key that may be left out, which means `value`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func optional(
         _ key: String, _ schema: Schema<Value>, default value: Value, _ documentation: String
@@ -25,7 +23,6 @@ struct Field<Value: Sendable>: Sendable {
         return Field(erased: AnyField(shape, schema, default: value))
     }
 
-    /// A key that may be left out, which means nil.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func optional<Wrapped: Sendable>(
         _ key: String, _ schema: Schema<Wrapped>, _ documentation: String
@@ -34,19 +31,22 @@ struct Field<Value: Sendable>: Sendable {
         return Field(erased: AnyField(shape, schema.map(Optional.some), default: .some(nil)))
     }
 
-    /// A key that earlier programs do not know: a configuration with it is applied once all nodes run later ones.
+    /// Marks the key as introduced at a feature level. A configuration that uses the key can only be applied once all
+    /// nodes support that level.
     func since(_ level: FeatureLevel) -> Field { changed { $0.knownSince = level } }
 
-    /// A key that earlier programs require: a configuration without it is applied once all nodes run later ones.
+    /// Marks the key as required below a feature level. A configuration that omits the key can only be applied once all
+    /// nodes support that level.
     func optional(since level: FeatureLevel) -> Field { changed { $0.optionalSince = level } }
 
-    /// The same of an array with names that others refer to: left out, it has none.
+    /// Marks an optional array whose elements define names that other keys refer to. If the array is omitted,
+    /// references to it are still checked and fail.
     var definingNames: Field { changed { $0.definesNames = true } }
 
-    /// The same with a value whose keys the reference explains at another place.
+    /// Omits the nested keys of this field from the configuration reference, which documents them elsewhere.
     var explainedElsewhere: Field { changed { $0.shape.hasSections = false } }
 
-    /// The same, documented with a value as it could be written.
+    /// Attaches an example value, in JSON5 syntax, for the configuration reference.
     func example(_ text: String) -> Field { changed { $0.shape.example = text } }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -57,8 +57,8 @@ struct Field<Value: Sendable>: Sendable {
     }
 }
 
-/// A field whatever the type of its value. Most keys of a large file are left out, and this reads them without generic code,
-/// which would look up type metadata for each.
+/// A type-erased `SchemaField`. Most keys in a large file are omitted, and this type handles them without generic code,
+/// which would look up type metadata for each key.
 struct AnyField: Sendable {
     fileprivate(set) var shape: FieldShape
     fileprivate var knownSince: FeatureLevel?
@@ -73,7 +73,8 @@ struct AnyField: Sendable {
         readValue = { node, reader in schema.read(node, &reader).map { $0 } }
     }
 
-    /// A value of exactly the field's type; nil after a problem.
+    /// Returns the field's value or default, which has exactly the field's type, or nil if the value is invalid or
+    /// missing.
     func read(among members: [String: JSON5Value], _ reader: inout SchemaReader) -> (any Sendable)? {
         guard let node = members[shape.key] else {
             if definesNames { reader.inside(key: shape.key) { $0.enterArray() } }

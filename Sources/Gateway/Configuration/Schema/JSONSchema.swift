@@ -1,8 +1,8 @@
 import FoundationEssentials
 
-/// The schemas of the configuration files as JSON Schema (draft 7), by which editors complete and check them.
+/// Exports the configuration schemas as JSON Schema (draft 7) for completion and validation in editors.
 ///
-/// It has what editors can use: keys, kinds, ranges and words. Rules about several values at once are for `gwnode validate`.
+/// The export covers keys, types, ranges and keywords. Only `gwnode validate` checks rules that involve several values.
 package enum JSONSchema {
     package static var node: String { text(NodeConfiguration.schema.shape, title: "gwnode node file") }
     package static var gateway: String { text(GatewayConfiguration.schema.shape, title: "gwnode gateway file") }
@@ -51,7 +51,8 @@ package enum JSONSchema {
         return describe(field.shape).with(members)
     }
 
-    /// One for all words with the same keys. The key may be left out where its default is among them.
+    /// Returns one JSON Schema for each group of tag values with the same keys. The tag key is optional in the group
+    /// that contains its default.
     private static func describe(_ alternatives: [String: [FieldShape]], by key: String) -> [JSONValue] {
         let groups = Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
         return groups.sorted { $0.value[0] < $1.value[0] }.map { fields, words in
@@ -66,7 +67,7 @@ package enum JSONSchema {
         }
     }
 
-    /// Of a default that is a scalar or a list.
+    /// Converts a default from JSON5 text to JSON. Returns nil unless the default is a scalar or an array.
     private static func value(_ text: String) -> JSONValue? {
         guard let value = try? JSON5Parser.parse(Array(text.utf8)) else { return nil }
         return convert(value)

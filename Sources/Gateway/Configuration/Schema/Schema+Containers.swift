@@ -28,7 +28,7 @@ extension Schema {
         }
     }
 
-    /// An object whose keys are names that the operator chose.
+    /// Returns the schema of an object whose keys are names that the operator chooses.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func dictionary<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int
@@ -39,7 +39,7 @@ extension Schema {
         }
     }
 
-    /// The same in the order of the file.
+    /// Returns the schema of an object with operator-chosen keys, read as an array of entries in file order.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func entries<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int,
@@ -66,7 +66,8 @@ extension Schema {
         }
     }
 
-    /// The same, or a shorter form that programs below a level do not know.
+    /// Returns a schema that also accepts a shorthand, which `convert` turns into a value. Using the shorthand requires
+    /// the feature level.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShort<Short: Sendable>(
         _ short: Schema<Short>, since level: FeatureLevel = .second, _ convert: @escaping @Sendable (Short) -> Value
@@ -78,7 +79,8 @@ extension Schema {
         }
     }
 
-    /// The same, or a value that stands for an object with some of its keys, which programs below a level do not know.
+    /// Returns a schema that also accepts a shorthand, which `members` expands into an object. Using the shorthand
+    /// requires the feature level.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func orShort(
         _ short: SchemaShape, since level: FeatureLevel = .second,
@@ -91,7 +93,8 @@ extension Schema {
         }
     }
 
-    /// One value, or a list of different ones, which programs below the second level do not know.
+    /// Returns a schema that accepts a single value or an array of distinct values. The array form requires feature
+    /// level 2.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func oneOrMore<Element: Sendable & CustomStringConvertible>(
         _ element: Schema<Element>, upTo most: Int
@@ -104,8 +107,9 @@ extension Schema {
         }
     }
 
-    /// Objects of which the value of `key` says what the other keys are. Every alternative has `key` among its own
-    /// fields; when its value is no tag, the alternative that knows the most of the keys reports that and the rest.
+    /// Returns the schema of a tagged union: an object in which the value of `key` selects the other keys. Every
+    /// alternative includes `key` among its fields. If the tag is invalid, the alternative that recognizes the most
+    /// keys reports the problems.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func tagged<Tag: WordChoice>(
         _ key: String, default fallback: Tag?, write: @escaping @Sendable (Value) -> String = { _ in "{}" },
@@ -145,7 +149,7 @@ extension Schema {
     }
 }
 
-/// One key of an object whose keys the operator chose.
+/// One key and value of an object whose keys the operator chooses.
 struct SchemaEntry<Value: Sendable>: Sendable {
     var key: String
     var value: Value

@@ -13,7 +13,7 @@ extension Schema where Value == IPAddress {
 }
 
 extension Schema where Value == SocketAddress {
-    /// A numeric address and a port other than 0.
+    /// The schema of an IP address with a non-zero port.
     static var socketAddress: Schema {
         let noun = "an address and port such as \"192.0.2.10:8080\" or \"[2001:db8::10]:8080\""
         return text(noun) { text throws(TextFault) in
@@ -29,7 +29,7 @@ extension Schema where Value == SocketAddress {
 }
 
 extension Schema where Value == SocketAddress {
-    /// Of a name server the port may be left out.
+    /// The schema of a name server's IP address, with an optional port that defaults to 53.
     static var nameServer: Schema {
         let noun = "an address such as \"192.0.2.53\" or \"127.0.0.1:5353\""
         return text(noun) { text throws(TextFault) in
@@ -66,8 +66,9 @@ extension Schema where Value == HostPattern {
     }
 }
 
-/// One or more labels of letters, digits and inner hyphens (RFC 1123 section 2.1; underscores occur in practice) of
-/// which the last is not a number, since that would be an IPv4 address (RFC 3986 section 3.2.2).
+/// Returns true if the text is a host name: one or more labels of letters, digits and inner hyphens (RFC 1123 section
+/// 2.1), plus underscores, which occur in practice. The last label must not be numeric, because that would be an IPv4
+/// address (RFC 3986 section 3.2.2).
 func isHostName(_ text: Substring) -> Bool {
     let labels = text.utf8.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
     guard 1...253 ~= text.utf8.count, let last = labels.last, !last.allSatisfy({ 0x30...0x39 ~= $0 }) else {
@@ -80,7 +81,7 @@ func isHostName(_ text: Substring) -> Bool {
 }
 
 extension Schema where Value == String {
-    /// The path prefix of a route, in the normal form in which requests are compared with it.
+    /// The schema of a route's path, which must be in the normalized form that requests are matched in.
     static var routePath: Schema {
         let noun = "a path such as \"/\" or \"/api\""
         let path = text(noun) { text throws(TextFault) in
@@ -89,7 +90,7 @@ extension Schema where Value == String {
             }
             if text == "/" { return text }
             let segments = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
-            // The last one is empty behind a slash at the end.
+            // A trailing slash is allowed, so the last segment may be empty.
             if segments.dropLast().contains("") || segments.contains(where: { $0 == "." || $0 == ".." }) {
                 throw TextFault(
                     wrong: "\(quoted(text)) has an empty segment, `.` or `..`",
@@ -104,13 +105,13 @@ extension Schema where Value == String {
         }
         return Schema(path.shape, write: path.write) { node, reader in
             let path = path.read(node, &reader)
-            // Only exact ones keep it, and earlier programs refuse it.
+            // Older versions reject a trailing slash. Only exact paths preserve it.
             if let path, path != "/", path.hasSuffix("/") { reader.need(.second) }
             return path
         }
     }
 
-    /// The path, and query if need be, of a request that gwnode itself makes.
+    /// The schema of the path and optional query of a request that gwnode itself sends.
     static var requestTarget: Schema {
         let noun = "a path such as \"/health\" of at most 1024 visible ASCII characters"
         return text(noun) { text throws(TextFault) in
@@ -122,7 +123,7 @@ extension Schema where Value == String {
         }
     }
 
-    /// The name of a server, in lower case and without a port.
+    /// The schema of a server's host name without a port, which it converts to lowercase.
     static var serverName: Schema {
         let noun = "a host name such as \"api.example.org\""
         return text(noun) { text throws(TextFault) in
@@ -133,7 +134,7 @@ extension Schema where Value == String {
         }
     }
 
-    /// A `Host` field value: a host and perhaps a port.
+    /// The schema of a `Host` header value: a host with an optional port.
     static var hostField: Schema {
         let noun = "a host such as \"example.org\" or \"example.org:8080\""
         return text(noun) { text throws(TextFault) in
@@ -145,12 +146,12 @@ extension Schema where Value == String {
     }
 }
 
-/// Whether a text is a host, perhaps with a port.
+/// Returns true if the text is a host with an optional port.
 func isHostAndPort(_ text: String) -> Bool {
     isHostName(text[...]) || IPAddress(text)?.isIPv4 == true || HostPort(parsing: text) != nil
 }
 
-/// Whether a segment consists of `pchar` (RFC 3986 section 3.3) and escapes only what has to be escaped.
+/// Returns true if a path segment consists of `pchar` (RFC 3986 section 3.3) and has no unnecessary percent-encoding.
 private func isNormalSegment(_ segment: Substring) -> Bool {
     let bytes = Array(segment.utf8)
     var index = 0
@@ -179,7 +180,7 @@ private func isCapitalHexDigit(_ byte: UInt8) -> Bool {
 }
 
 extension Schema where Value == ClosedRange<Int> {
-    /// One HTTP status or a range of them.
+    /// The schema of one HTTP status code or a range of them.
     static var statuses: Schema {
         let noun = "a status such as \"200\" or a range such as \"200-399\", within 100 to 599"
         return text(noun, write: { "\"\($0.lowerBound)-\($0.upperBound)\"" }) { text throws(TextFault) in
@@ -190,7 +191,7 @@ extension Schema where Value == ClosedRange<Int> {
 }
 
 extension ClosedRange<Int> {
-    /// One HTTP status or a range of them.
+    /// Parses one HTTP status code, such as `200`, or a range, such as `200-399`.
     init?(statuses text: String) {
         let bounds = text.split(separator: "-", omittingEmptySubsequences: false).map { part in
             part.utf8.count == 3 ? Int(part) : nil

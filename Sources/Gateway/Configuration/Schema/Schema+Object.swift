@@ -1,7 +1,7 @@
-/// Keys that belong together, in whatever object they stand.
+/// A group of related configuration keys that are read into one value and can be embedded in any object schema.
 struct FieldGroup<Value: Sendable>: Sendable {
     let fields: [FieldShape]
-    /// Of the object's members those that have a value, by their keys.
+    /// Reads the group's value from an object's members, which are indexed by key.
     let read: @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
 
     init(
@@ -19,14 +19,14 @@ struct FieldGroup<Value: Sendable>: Sendable {
         repeat fields.append((each typed).erased)
         self.init(fields.map(\.shape)) { [fields] members, reader in
             guard var values = reader.values(of: fields, among: members)?.makeIterator() else { return nil }
-            // Each field gave one value of its own type, in this order.
+            // The cast is safe, because each field produced one value of its own type, in this order.
             return make(repeat values.next()! as! each Part)
         }
     }
 }
 
 extension Schema {
-    /// An object with exactly these keys.
+    /// Returns the schema of an object with exactly these keys.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
@@ -34,7 +34,7 @@ extension Schema {
         object(of: FieldGroup(repeat each fields, make: make))
     }
 
-    /// An object with exactly the keys of these groups.
+    /// Returns the schema of an object with exactly the keys of these groups.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
         of groups: repeat FieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
@@ -51,7 +51,7 @@ extension Schema {
         return object(of: all)
     }
 
-    /// An object with exactly the keys of this group.
+    /// Returns the schema of an object with exactly the keys of this group.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object(of group: FieldGroup<Value>) -> Schema {
         let known = group.fields.map(\.key)
@@ -64,7 +64,7 @@ extension Schema {
 }
 
 extension SchemaReader {
-    /// The object's members by key, after a report of every key that is unknown, missing or there twice.
+    /// Returns the object's members by key, and reports every unknown, missing or duplicate key.
     fileprivate mutating func members(
         of node: JSON5Value, known: [String], required: [FieldShape]
     ) -> [String: JSON5Value]? {
@@ -87,7 +87,7 @@ extension SchemaReader {
         return byKey
     }
 
-    /// The members by key, after a report of every key that is there twice.
+    /// Returns the members by key, and reports every duplicate key.
     mutating func distinctMembers(_ members: [JSON5Member]) -> [String: JSON5Value] {
         let byKey = Dictionary(members.lazy.map { ($0.key, $0.value) }) { _, last in last }
         if byKey.count == members.count { return byKey }
@@ -100,7 +100,7 @@ extension SchemaReader {
         return byKey
     }
 
-    /// One for each field, or nil after a report of all that is wrong with them.
+    /// Returns one value for each field. If any field is invalid, reports the problems of all fields and returns nil.
     fileprivate mutating func values(of fields: [AnyField], among members: [String: JSON5Value]) -> [any Sendable]? {
         var values: [any Sendable] = []
         values.reserveCapacity(fields.count)

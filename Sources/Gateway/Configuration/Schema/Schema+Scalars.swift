@@ -1,16 +1,17 @@
 import Posix
 
-/// An enumeration whose raw values are the words for it in files.
+/// An enum whose raw values are keywords in configuration files.
 typealias WordChoice = CaseIterable & Hashable & RawRepresentable<String> & Sendable
 
-/// Why a text is not what it should be.
+/// The reason why a string in a configuration file is invalid, with a hint for fixing it.
 struct TextFault: Error {
     let wrong: String
     let right: String
 }
 
 extension Schema {
-    /// A string that `parse` understands. `noun` comes with its article, as `a duration such as "500ms"`.
+    /// Returns the schema of a string that `parse` accepts. `expected` describes valid values with an article, as in `a
+    /// duration such as "500ms"`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
         _ noun: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
@@ -60,7 +61,7 @@ extension Schema where Value == Int {
 }
 
 extension Schema where Value == Int {
-    /// Bytes, as a number or a text with a unit.
+    /// Returns the schema of a size in bytes, written as a number or as a string with a unit.
     static func size(_ range: ClosedRange<Int>) -> Schema {
         let number = integer(range)
         let noun = "\(number.shape.summary), or a size such as \"64MB\""
@@ -78,7 +79,7 @@ private let sizeUnits = [
     "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "KB": 1000, "MB": 1_000_000, "GB": 1_000_000_000, "B": 1,
 ]
 
-/// nil for anything but digits and a unit, and for more than fits.
+/// Parses digits followed by a size unit. Returns nil for any other text and on overflow.
 private func parseSize(_ text: String) -> Int? {
     let digits = text.prefix { $0.isASCII && $0.isNumber }
     guard let unit = sizeUnits[String(text.dropFirst(digits.count))], let count = Int(digits) else { return nil }
@@ -91,7 +92,7 @@ extension Schema where Value == UInt16 {
 }
 
 extension Schema where Value: WordChoice {
-    /// One of the words of an enumeration.
+    /// The schema that accepts one of the enum's keywords.
     static var choice: Schema {
         let words = Value.allCases.map(\.rawValue)
         let noun = "one of \(words.map(quoted).joined(separator: ", "))"
@@ -105,7 +106,7 @@ extension Schema where Value: WordChoice {
 }
 
 extension Schema where Value == String {
-    /// A name that can stand in a command line, an address and a metric without quotes.
+    /// The schema of a name that needs no quoting in a command line, URL or metric.
     static var name: Schema {
         let noun = "a name of 1 to 64 letters, digits, `-`, `_` or `.` that begins with a letter or digit"
         return text(noun) { text throws(TextFault) in
@@ -120,7 +121,6 @@ extension Schema where Value == String {
         return bytes.allSatisfy { $0.isASCIILetterOrDigit || "-_.".utf8.contains($0) }
     }
 
-    /// The path of a file or directory.
     static var filePath: Schema {
         let noun = "a path of 1 to 1024 bytes"
         return text(noun) { text throws(TextFault) in
@@ -133,7 +133,7 @@ extension Schema where Value == String {
 }
 
 extension Schema where Value == Nanoseconds {
-    /// A length of time, written as a whole number and its unit.
+    /// Returns the schema of a duration, written as an integer with a unit.
     static func duration(from shortest: Nanoseconds, to longest: Nanoseconds) -> Schema {
         let bounds = "from \(durationText(shortest)) to \(durationText(longest))"
         let noun = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
@@ -153,7 +153,7 @@ private let durationUnits: [(name: String, length: Nanoseconds)] = [
     ("h", .seconds(3600)), ("m", .seconds(60)), ("s", .seconds(1)), ("ms", .milliseconds(1)),
 ]
 
-/// nil for anything but digits and a unit, and for more than fits.
+/// Parses digits followed by a time unit. Returns nil for any other text and on overflow.
 private func parseDuration(_ text: String) -> Nanoseconds? {
     let digits = text.prefix { $0.isASCII && $0.isNumber }
     let suffix = text.dropFirst(digits.count)
@@ -162,7 +162,7 @@ private func parseDuration(_ text: String) -> Nanoseconds? {
     return overflow ? nil : Nanoseconds(product)
 }
 
-/// The duration in the largest unit that gives a whole number.
+/// Formats the duration in the largest unit that divides it evenly.
 func durationText(_ duration: Nanoseconds) -> String {
     let unit = durationUnits.first { duration.count % $0.length.count == 0 } ?? durationUnits[durationUnits.count - 1]
     return "\(duration.count / unit.length.count)\(unit.name)"

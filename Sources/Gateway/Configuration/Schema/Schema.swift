@@ -1,14 +1,16 @@
 import Posix
 
-/// How one kind of value is written in a configuration file: reads it, checks it and describes it.
+/// Parses, validates and documents one type of value in a configuration file.
 ///
-/// A schema never stops at the first problem: it reports to the reader and goes on, and gives nil at the end.
+/// A schema does not stop at the first problem. It reports each one to the `SchemaReader`, continues, and finally
+/// returns nil.
 ///
-/// Generic builders turn specialization off, because their copies would make up a tenth of the module's code.
+/// The generic builders disable specialization, because the specialized copies would make up a tenth of the module's
+/// code.
 package struct Schema<Value: Sendable>: Sendable {
     package let shape: SchemaShape
     let read: @Sendable (JSON5Value, inout SchemaReader) -> Value?
-    /// A value as it would be written, to document defaults.
+    /// Formats a value in JSON5 syntax, to document defaults.
     let write: @Sendable (Value) -> String
 
     init(
@@ -20,12 +22,12 @@ package struct Schema<Value: Sendable>: Sendable {
         self.write = write
     }
 
-    /// Reads a whole new file of this schema, or throws everything that is wrong with it.
+    /// Parses and validates a newly submitted file, throwing all of its problems at once.
     package func read(_ bytes: [UInt8], file: String) throws(ConfigurationProblems) -> Value {
         try reading(bytes, file: file, of: .new).value
     }
 
-    /// The same with what goes beyond the value.
+    /// Parses and validates a file, and also returns its warnings and the feature level that it requires.
     package func reading(
         _ bytes: [UInt8], file: String, of age: ConfigurationReading<Value>.Age
     ) throws(ConfigurationProblems) -> ConfigurationReading<Value> {
@@ -47,7 +49,6 @@ package struct Schema<Value: Sendable>: Sendable {
         return ConfigurationReading(value: value, warnings: age == .new ? [] : laterRefusals, need: need)
     }
 
-    /// The same, converted.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func map<Result: Sendable>(
         write: @escaping @Sendable (Result) -> String = { "\($0)" }, _ convert: @escaping @Sendable (Value) -> Result
@@ -55,16 +56,17 @@ package struct Schema<Value: Sendable>: Sendable {
         Schema<Result>(shape, write: write) { node, reader in self.read(node, &reader).map(convert) }
     }
 
-    /// The same of what `change` makes of the text's values.
+    /// Returns a schema that applies `transform` to the JSON5 value before reading it.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func prepared(_ change: @escaping @Sendable (JSON5Value, inout SchemaReader) -> JSON5Value) -> Schema {
         Schema(shape, write: write) { node, reader in read(change(node, &reader), &reader) }
     }
 
-    /// The same, with a further rule about the whole value. A broken one is reported at the value of `key`, if given.
+    /// Returns a schema that also checks a rule about the whole value. A violation is reported at the value of `key`,
+    /// if given.
     ///
-    /// A rule that came with a later level does not stop text that is stored already: an earlier program accepted it, and it
-    /// has to be served.
+    /// A rule introduced at a later feature level does not reject a stored configuration, which an earlier version
+    /// accepted and which must still be served.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func rule(
         since level: FeatureLevel = .released, at key: String? = nil, _ holds: @escaping @Sendable (Value) -> Bool,
@@ -80,7 +82,7 @@ package struct Schema<Value: Sendable>: Sendable {
         }
     }
 
-    /// The same, but no two of the nearest array's elements may agree in it.
+    /// Returns a schema whose value must be unique among the elements of the innermost enclosing array.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func distinct(by text: @escaping @Sendable (Value) -> String = { "\($0)" }) -> Schema {
         Schema(shape, write: write) { node, reader in
@@ -90,7 +92,7 @@ package struct Schema<Value: Sendable>: Sendable {
         }
     }
 
-    /// The same, but it must be a value that is `distinct` at `place`, such as `upstreams[].name`.
+    /// Returns a schema whose value must match a `distinct` value at the key path `target`, such as `upstreams[].name`.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func reference(to place: String, _ what: String) -> Schema {
         Schema(shape, write: write) { node, reader in
@@ -102,7 +104,7 @@ package struct Schema<Value: Sendable>: Sendable {
 }
 
 extension Schema where Value == Int {
-    /// The same, but numbers above `limit` are known to programs of this level only.
+    /// Returns a schema in which numbers above `limit` require the feature level.
     func needing(_ level: FeatureLevel, above limit: Int) -> Schema {
         Schema(shape, write: write) { node, reader in
             let number = self.read(node, &reader)
@@ -112,19 +114,19 @@ extension Schema where Value == Int {
     }
 }
 
-/// What a schema accepts, for messages and for the reference documentation.
+/// A description of the values that a schema accepts, for error messages and the configuration reference.
 package indirect enum SchemaShape: Hashable, Sendable {
-    /// A noun with its article, as `a whole number from 1 to 9`.
+    /// A scalar, described by a noun phrase with its article, such as `a whole number from 1 to 9`.
     case scalar(String, ScalarKind = .any)
     case array(of: SchemaShape, count: ClosedRange<Int>)
     case dictionary(of: SchemaShape)
     case object([FieldShape])
-    /// Objects of which one key's value says what the other keys are.
+    /// A tagged union: an object in which the value of one key selects the other keys.
     case tagged(key: String, alternatives: [String: [FieldShape]])
-    /// Either a shorter form, or the whole one.
+    /// A value that can be written either as a shorthand or in its full form.
     case short(SchemaShape, whole: SchemaShape)
 
-    /// A noun with its article.
+    /// A noun phrase with its article that describes the accepted values.
     var summary: String {
         switch self {
         case .scalar(let noun, _): noun
@@ -134,7 +136,7 @@ package indirect enum SchemaShape: Hashable, Sendable {
         }
     }
 
-    /// Whether a value is of the kind that it describes.
+    /// Returns true if the JSON5 value is of the kind that this shape describes: scalar, array or object.
     func takes(_ content: JSON5Value.Content) -> Bool {
         switch self {
         case .scalar:
@@ -149,7 +151,7 @@ package indirect enum SchemaShape: Hashable, Sendable {
     }
 }
 
-/// What programs can know of a scalar beside its noun.
+/// The machine-readable type of a scalar configuration value, used for the JSON Schema export.
 package enum ScalarKind: Hashable, Sendable {
     case any
     case text
@@ -158,16 +160,16 @@ package enum ScalarKind: Hashable, Sendable {
     case words([String])
 }
 
-/// One key of an object.
+/// A description of one key of a configuration object, for error messages and the configuration reference.
 package struct FieldShape: Hashable, Sendable {
     package var key: String
     package var shape: SchemaShape
     package var isRequired: Bool
-    /// As it would be written; nil when leaving the key out means something that can not be written.
+    /// The default in JSON5 syntax, or nil if there is no default that can be written in a file.
     package var defaultText: String?
     package var documentation: String
-    /// A value as it could be written.
+    /// An example value in JSON5 syntax.
     package var example: String?
-    /// Whether the reference explains the keys of its value here.
+    /// Whether the configuration reference has sections for the keys nested under this key.
     package var hasSections = true
 }

@@ -1,13 +1,13 @@
 import Posix
 
-/// Goes through a file's values for the schemas: knows where it is, and collects what is wrong.
+/// The context in which schemas read a configuration file. It tracks the current key path and collects problems.
 struct SchemaReader {
     private enum Step {
         case key(String)
         case index(Int)
     }
 
-    /// A value that has to be defined somewhere else in the file.
+    /// A use of a name that must be defined elsewhere in the configuration file.
     private struct Reference {
         let offset: Int
         let path: String
@@ -17,18 +17,18 @@ struct SchemaReader {
     }
 
     private struct Found {
-        /// Since when such a thing is refused.
+        /// The feature level that introduced the violated rule.
         var level = FeatureLevel.released
         let offset: Int
         let path: String
         let wrong: String
-        /// Looks for similar words, which takes too long for problems that are not shown.
+        /// Produces the hint lazily, because searching for similar names is too slow for problems that are never shown.
         let right: () -> String
     }
 
-    /// More problems than these help nobody.
+    /// The maximum number of problems to show. A longer list would not help the user.
     private static let maximumProblems = 100
-    /// Problems after these are only counted.
+    /// The maximum number of problems to store. Further problems are only counted.
     private static let maximumFound = 10_000
 
     private let source: SourceText
@@ -36,10 +36,10 @@ struct SchemaReader {
     private var found: [Found] = []
     private var uncollected = 0
     private var references: [Reference] = []
-    /// The offset of each distinct value, by the place it stands in and its text.
+    /// The source offset of each `distinct` value, indexed by its uniqueness scope and then by its text.
     private var definitions: [String: [String: Int]] = [:]
     private var arrays: Set<String> = []
-    /// The highest level that something in the file needs, and what that is.
+    /// The highest feature level that the file requires so far, and the key that requires it.
     private(set) var need: LevelNeed?
 
     init(source: SourceText) { self.source = source }
@@ -56,13 +56,13 @@ struct SchemaReader {
         return body(&self)
     }
 
-    /// References lead only into the arrays at the top of a file.
+    /// Records the array at the current path as a target for references. Only top-level arrays can be targets.
     mutating func enterArray() {
         if path.count == 1 { arrays.insert(text(of: path)) }
     }
 
-    /// The current place without the index in the innermost array, as `upstreams[].name`: the same for values that
-    /// have to differ from each other.
+    /// The current key path without its innermost array index, such as `upstreams[].name`. Values that must differ from
+    /// each other have the same scope.
     private var place: String {
         let last = path.lastIndex { step in
             switch step {
@@ -97,7 +97,7 @@ struct SchemaReader {
         collect(Found(level: level, offset: offset, path: place(of: path), wrong: wrong, right: right))
     }
 
-    /// What stands here is known to programs of `level` only.
+    /// Records that the value at the current key path requires the feature level.
     mutating func need(_ level: FeatureLevel) {
         if need.map({ $0.level < level }) ?? true { need = LevelNeed(level: level, what: place(of: path)) }
     }
@@ -110,10 +110,10 @@ struct SchemaReader {
 
     func line(at offset: Int) -> Int { source.line(at: offset) }
 
-    /// As it stands in the file.
+    /// Returns the source bytes of a value, exactly as written in the file.
     func literal(of node: JSON5Value) -> ArraySlice<UInt8> { source.bytes[node.offset..<node.end] }
 
-    /// Notes a value that must occur once among its siblings; reports the second one.
+    /// Records a value that must be unique among its siblings, and reports it if it is a duplicate.
     mutating func define(_ value: String, at offset: Int) {
         let place = place
         if let first = definitions[place]?[value] {
@@ -124,7 +124,7 @@ struct SchemaReader {
         }
     }
 
-    /// Notes that `value` has to be defined at `target`, a place in an array at the top, such as `upstreams[].name`.
+    /// Records that `value` must be defined at `target`, a key path into a top-level array such as `upstreams[].name`.
     mutating func refer(to value: String, in target: String, _ what: String, at offset: Int) {
         references.append(Reference(offset: offset, path: text(of: path), value: value, target: target, what: what))
     }
@@ -145,7 +145,7 @@ struct SchemaReader {
         references = []
     }
 
-    /// What to say about a word that is not among the known ones.
+    /// Returns a hint for an unknown name: the closest known name, a list of the known names, or `fallback`.
     static func advice(for word: String, among known: [String], else fallback: String) -> String {
         if let closest = Spelling.closest(to: word, among: known) { return "did you mean \(quoted(closest))?" }
         guard let last = known.last else { return fallback }
@@ -154,7 +154,8 @@ struct SchemaReader {
         return "use one of \(known.map(quoted).joined(separator: ", "))"
     }
 
-    /// Everything that was reported, in the order of the file: what every program refuses, and what came later.
+    /// Returns all problems in file order, split into those that every version rejects and those that violate rules of
+    /// later feature levels.
     consuming func finish() -> (refusals: [ConfigurationProblem], laterRefusals: [ConfigurationProblem]) {
         resolveReferences()
         return (problems { $0.level == .released }, problems { $0.level > .released })

@@ -1,4 +1,4 @@
-/// A file's name and bytes, and the way from an offset to what an editor shows.
+/// The name and bytes of a configuration file. Converts byte offsets to the lines and columns that an editor shows.
 struct SourceText {
     let file: String
     let bytes: [UInt8]
@@ -16,7 +16,7 @@ struct SourceText {
             }.map { $0 + 1 }
     }
 
-    /// From 1.
+    /// Returns the 1-based number of the line that contains the byte offset.
     func line(at offset: Int) -> Int {
         var (low, high) = (0, lineStarts.count)
         while high - low > 1 {

@@ -2,11 +2,12 @@ import Glibc
 import Posix
 import TLS
 
-/// A connection of gwnode's own to a server, with TLS or without: of a health check, a drill, a command, or a question to
-/// the web. Nothing of it waits. Its user goes on whenever the socket is ready for what is `awaited`.
+/// A non-blocking client connection, with or without TLS, for gwnode's own requests: health checks, drills, CLI
+/// commands and requests to web servers. The caller polls `pollEntry` and continues when the socket is ready.
 package final class CallSocket {
     enum End {
-        /// The server said that nothing more comes: with TLS by a word of it, as anybody on the way can end a connection.
+        /// The server closed the connection cleanly. With TLS this requires a close_notify alert, because anyone on the
+        /// path can close a TCP connection.
         case orderly
         case cutOff
     }
@@ -14,19 +15,20 @@ package final class CallSocket {
     private static let pieceBytes = 16 << 10
 
     private let socket: FileDescriptor
-    /// For messages.
+    /// The server's address or socket path, for error messages.
     let place: String
     private(set) var session: TLSSession?
     private var isConnected = false
-    /// For the wire.
+    /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
     private var unsent: ArraySlice<UInt8> = []
-    /// Plain text that has come, until its user takes it away.
+    /// Received plaintext. The caller removes the bytes that it has consumed.
     package var input: [UInt8] = []
     private(set) var hasReceived = false
     private(set) var end: End?
 
-    /// Begins to connect.
-    /// - Parameter introduction: what it says first, also before a handshake.
+    /// Starts a non-blocking connect.
+    ///
+    /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
     package init(to address: SocketAddress, introduction: [UInt8] = []) throws(HTTPCallFailure) {
         place = "\(address)"
         unsent = introduction[...]
@@ -51,14 +53,14 @@ package final class CallSocket {
 
     package var hasEnded: Bool { end != nil }
 
-    /// Before anything is sent.
+    /// Starts the TLS handshake. Call this before sending anything.
     func secure(_ session: TLSSession) throws(HTTPCallFailure) {
         self.session = session
         do throws(TLSFailure) { try session.begin() } catch { throw .unusable(error) }
         try flush()
     }
 
-    /// Goes on to connect and to shake hands. True when a request can be sent.
+    /// Advances the TCP connect and the TLS handshake. Returns true once a request can be sent.
     package func open() throws(HTTPCallFailure) -> Bool {
         if !isConnected {
             let code = Socket.pendingError(socket.raw)
@@ -69,14 +71,15 @@ package final class CallSocket {
         while session?.state == .handshake {
             if hasEnded { throw .notSecured(.closed) }
             do throws(HTTPCallFailure) { guard try receive() else { return false } } catch {
-                // A server that closes what it did not read ends a handshake by a reset.
+                // A server that closes its socket with unread data aborts the handshake with a TCP reset.
                 throw error == .lost(ECONNRESET) ? .notSecured(.closed) : error
             }
         }
         return true
     }
 
-    /// What the kernel does not take at once leaves while the answer is received.
+    /// Sends the bytes without blocking. Bytes that the kernel does not accept at once are flushed while the response
+    /// is being received.
     package func send(_ bytes: [UInt8]) throws(HTTPCallFailure) {
         if let session {
             do throws(TLSFailure) { try session.send(bytes) } catch { throw .notSecured(.other("\(error)")) }
@@ -86,7 +89,8 @@ package final class CallSocket {
         try flush()
     }
 
-    /// Reads a piece, or the end. False when there was neither. `input` has what came before a failure, too.
+    /// Reads once from the socket. Returns false if there was neither data nor EOF. If this throws, `input` still holds
+    /// the data that arrived before the error.
     package func receive() throws(HTTPCallFailure) -> Bool {
         try flush()
         var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
@@ -112,7 +116,7 @@ package final class CallSocket {
             return nil
         }
         if session.state == .closed { end = .orderly }
-        // After a fault, there is an alert for the server.
+        // Flush even after a TLS error, because an alert may be pending for the server.
         do throws(HTTPCallFailure) { try flush() } catch { if failure == nil { throw error } }
         if let failure { throw .notSecured(session.serverFault ?? .other("\(failure)")) }
     }
@@ -126,7 +130,8 @@ package final class CallSocket {
             switch count < 0 ? errno : 0 {
             case 0: unsent = unsent.dropFirst(count)
             case EAGAIN: return
-            // A server that refuses a request early closes before it has read all of it; its answer tells why.
+            // A server that rejects a request early closes before it has read all of it. Its response explains why, so
+            // keep reading.
             case EPIPE, ECONNRESET: unsent = []
             case let code: throw .lost(code)
             }

@@ -1,10 +1,10 @@
-/// A request of the gateway's own to a server on the web.
+/// An HTTP request that the gateway itself sends to a web server.
 package struct HTTPCall: Sendable {
     package typealias Field = (name: String, value: String)
 
     package var method: HTTPMethod
     package var address: WebAddress
-    /// Beside Host, User-Agent, Connection and Content-Length.
+    /// Header fields in addition to Host, User-Agent, Connection and Content-Length, which are generated.
     package var fields: [Field]
     package var body: [UInt8]
 
@@ -15,12 +15,11 @@ package struct HTTPCall: Sendable {
         self.body = body
     }
 
-    /// As it goes to the server.
     var message: [UInt8] {
         Self.message(method, address.target, host: address.authority, fields: fields, body: body)
     }
 
-    /// A whole request on a connection of its own.
+    /// Serializes a complete HTTP/1.1 request with `Connection: close`.
     package static func message(
         _ method: HTTPMethod, _ target: String, host: String, agent: String = "gwnode", fields: [Field] = [],
         body: [UInt8] = []
@@ -33,7 +32,7 @@ package struct HTTPCall: Sendable {
     }
 }
 
-/// What a server answered, whatever its status.
+/// A complete response, with any status, to one of the gateway's own requests.
 package struct HTTPAnswer: Sendable {
     package var status: Int
     package var fields: [HTTPCall.Field]
@@ -45,7 +44,7 @@ package struct HTTPAnswer: Sendable {
         self.body = body
     }
 
-    /// The first value of a field, by its name in any case.
+    /// Returns the first value of the header field with the given case-insensitive name.
     package subscript(name: String) -> String? { all(name).first }
 
     package func all(_ name: String) -> [String] {

@@ -1,7 +1,7 @@
 extension HTTPCallConnection {
     private static let interimResponses = 8
 
-    /// Waits for the whole answer to one request.
+    /// Blocks until the complete final response to one request has arrived. Interim responses are skipped.
     package func receiveAnswer(
         to method: HTTPMethod, bodyLimit: Int
     ) throws(HTTPCallFailure) -> HTTPAnswer {

@@ -2,14 +2,14 @@ import Glibc
 import Posix
 import TLS
 
-/// A `CallSocket` that its thread waits for, until a deadline.
+/// A blocking wrapper around `HTTPClientSocket`. Every operation waits at most until a shared deadline.
 package struct HTTPCallConnection {
     let socket: CallSocket
     private let deadline: Instant
-    /// What the deadline was made of, for messages.
+    /// The timeout from which the deadline was computed, for error messages.
     private let limit: Nanoseconds
 
-    /// - Parameter moment: until when to wait for the connection.
+    /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.
     package init(
         _ socket: CallSocket, until moment: Instant, deadline: Instant, limit: Nanoseconds
     ) throws(HTTPCallFailure) {
@@ -20,10 +20,10 @@ package struct HTTPCallConnection {
         _ = try socket.open()
     }
 
-    /// Something came in answer.
+    /// True once any bytes of a response have arrived.
     package var hasReceived: Bool { socket.hasReceived }
 
-    /// Shakes hands with the server, which has to be who it should be.
+    /// Performs the TLS handshake, which verifies the server's identity.
     package func secure(_ session: TLSSession) throws(HTTPCallFailure) {
         try socket.secure(session)
         while try !socket.open() { try wait() }
@@ -31,7 +31,7 @@ package struct HTTPCallConnection {
 
     package func send(_ bytes: [UInt8]) throws(HTTPCallFailure) { try socket.send(bytes) }
 
-    /// Waits for more, and adds it; false when nothing more comes.
+    /// Blocks until more data arrives and appends it to `input`. Returns false at EOF.
     func receive(_ input: inout [UInt8]) throws(HTTPCallFailure) -> Bool {
         while socket.input.isEmpty {
             if socket.hasEnded { return false }

@@ -1,22 +1,22 @@
 import Posix
 import TLS
 
-/// Why a request of the gateway's own has no answer, in one line for people. `it` is the server.
+/// The reason why one of the gateway's own HTTP requests got no response. The description is a one-line message for
+/// operators.
 package enum HTTPCallFailure: Error, Equatable, Sendable, CustomStringConvertible {
-    /// Whose fault it is.
     package enum Party: Sendable {
-        /// This machine, or its configuration.
+        /// This machine or its configuration caused the error.
         case here
-        /// What lies between, or a server that is not there.
+        /// The network failed, or the server is not reachable.
         case network
         case server
     }
 
-    /// Files or memory of this node.
+    /// TLS could not be set up because of a local problem, such as an unusable certificate file or lack of memory.
     case unusable(TLSFailure)
     case system(SystemError)
     case unknownHost(String, reason: String)
-    /// No address of the host takes a connection; the error of the last one.
+    /// No address of the host accepted a connection. The payload is the last address tried and its errno.
     case unreachable(String, Int32)
     case lost(Int32)
     case timedOut(after: Nanoseconds)

@@ -2,10 +2,11 @@ import Posix
 import Raft
 import TLS
 
-/// Asks servers on the web, one connection a request. For threads that may wait: nothing here serves clients.
+/// A blocking HTTP/1.1 client that opens one connection per request. It is for threads that may block, never for
+/// workers that serve clients.
 package struct HTTPClient: Sendable {
     package struct Limits: Sendable {
-        /// For the whole exchange; to look up a name may take longer.
+        /// The timeout for the whole exchange. Name resolution is not included.
         package var time: Nanoseconds
         package var bodyBytes: Int
 
@@ -15,14 +16,16 @@ package struct HTTPClient: Sendable {
         }
     }
 
-    /// Of one address, while there are others.
+    /// The connect timeout for one address of a host while other addresses remain to be tried.
     private static let connectTime = Nanoseconds.seconds(3)
 
     private let authority: String?
     private let limits: Limits
     private let lookUp: Resolver.LookUp
 
-    /// - Parameter authority: a file with the certificates of those who sign the servers'; nil: whom the system believes.
+    /// Creates a client.
+    ///
+    /// - Parameter caFile: A file with the CA certificates that verify servers, or nil to use the system's trust store.
     package init(
         authority: String? = nil, limits: Limits = Limits(), lookUp: @escaping Resolver.LookUp = Resolver.system
     ) {
@@ -31,7 +34,7 @@ package struct HTTPClient: Sendable {
         self.lookUp = lookUp
     }
 
-    /// The same as `ask` on a thread of its own, on which `done` is called.
+    /// Sends the request on a new thread and calls `completion` on that thread with the result.
     package func begin(
         _ call: HTTPCall, done: @escaping @Sendable (Result<HTTPAnswer, HTTPCallFailure>) -> Void
     ) {
@@ -43,7 +46,7 @@ package struct HTTPClient: Sendable {
         } catch { done(.failure(.system(error))) }
     }
 
-    /// Waits for the answer. Redirects are answers like any other.
+    /// Sends the request and blocks until the response is complete. Redirects are returned, not followed.
     package func ask(_ call: HTTPCall) throws(HTTPCallFailure) -> HTTPAnswer {
         let host = call.address.place.host
         let (found, problem) = IPAddress(host).map { ([$0], "") } ?? lookUp(host)
@@ -57,7 +60,7 @@ package struct HTTPClient: Sendable {
         return try ask(call, at: found[found.count - 1], until: deadline, deadline)
     }
 
-    /// - Parameter moment: until when to wait for the connection.
+    /// Sends the request to one IP address of the host. The connection must be established by `connectDeadline`.
     private func ask(
         _ call: HTTPCall, at ip: IPAddress, until moment: Instant, _ deadline: Instant
     ) throws(HTTPCallFailure) -> HTTPAnswer {

@@ -1,13 +1,14 @@
 import Posix
 
-/// Where something is on the web: an address with the scheme `http` or `https`, as RFC 9110 section 4.2 has it.
+/// An `http` or `https` URL (RFC 9110 section 4.2).
 package struct WebAddress: Sendable, CustomStringConvertible {
     package let isSecure: Bool
     package let place: HostPort
-    /// Path and query, percent-encoded.
+    /// The request target: the percent-encoded path and query.
     package let target: String
 
-    /// Nil for what has no host, a user, or characters that an address can not have. A fragment is left out.
+    /// Parses a URL and drops its fragment. Returns nil if the URL has no host, has userinfo, or contains invalid
+    /// characters.
     package init?(_ text: String) {
         guard text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }),
             let scheme = ["http://", "https://"].first(where: { text.lowercased().hasPrefix($0) })
@@ -25,7 +26,7 @@ package struct WebAddress: Sendable, CustomStringConvertible {
         self.target = target.hasPrefix("/") ? String(target) : "/\(target)"
     }
 
-    /// For the field Host: without a port that the scheme implies.
+    /// The value for the Host field. The scheme's default port is omitted.
     package var authority: String {
         let standardPort: UInt16 = isSecure ? 443 : 80
         return place.port == standardPort ? String("\(place)".dropLast(":\(standardPort)".count)) : "\(place)"

@@ -1,10 +1,10 @@
-/// Decisions that several events share.
+/// State transitions that several events share.
 extension Exchange {
-    /// Tries a backend again where the request may be sent again; answers for the failure where it may not.
+    /// Retries the request if that is safe, and otherwise responds with the failure.
     ///
-    /// A request that no backend can have seen may always be repeated, any other one only when its method is
-    /// idempotent (RFC 9110 section 9.2.2). That a connection came from the pool proves nothing: a backend may
-    /// have read the request before it closed. After the first byte of a response nothing is repeated.
+    /// A request that no backend can have seen may always be retried. Any other request is retried only if its method
+    /// is idempotent (RFC 9110 section 9.2.2). That the connection came from the pool proves nothing, because the
+    /// backend may have read the request before it closed. Nothing is retried after the first byte of a response.
     mutating func retryOrFail(_ failure: ExchangeAnswer, wasSeen: Bool) -> ExchangeActions {
         answer = failure
         let mayRepeat = !wasSeen || request.method.isIdempotent
@@ -25,11 +25,11 @@ extension Exchange {
         return [.discardUpstream, .retry]
     }
 
-    /// Whether a backend whose connection died can have read a part of the request.
+    /// Returns whether a backend whose connection died may have read part of the request.
     ///
-    /// A FIN acknowledges all that came before it, so one that acknowledges nothing was sent before the request
-    /// came in: the usual race with a pooled connection. A reset tells less, since the receiver's kernel may still
-    /// be delaying its acknowledgement of bytes that the backend has read.
+    /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
+    /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
+    /// still have been delaying the ACK for bytes that the backend had read.
     func wasSeen(_ delivery: Delivery, byReset: Bool) -> Bool {
         switch delivery {
         case .unsent: false
@@ -38,7 +38,7 @@ extension Exchange {
         }
     }
 
-    /// Answers the client ourselves. No final response head went to it yet.
+    /// Ends the exchange with a local response. The client must not have been sent a final response head yet.
     mutating func fail(_ failure: ExchangeAnswer) -> ExchangeActions {
         answer = failure
         self.failure = failure
@@ -46,14 +46,14 @@ extension Exchange {
         return [.discardUpstream, .respond, .end]
     }
 
-    /// An answer that was kept takes the place of the failure that has just been decided on. Nothing was sent yet.
+    /// Replaces the failure that was just decided with a stale cached response. Nothing has been sent to the client
+    /// yet.
     mutating func standIn() {
         failure = nil
         replied = true
         phase = .replying
     }
 
-    /// Takes a response head, RFC 9110 section 15.2 for the interim ones.
     mutating func receive(_ response: ResponseTraits) -> ExchangeActions {
         replied = true
         if response.status == 101 { return switchProtocols() }
@@ -70,14 +70,15 @@ extension Exchange {
         return .forwardResponse
     }
 
-    /// 101 counts only as the consent to an upgrade that was asked for, after the whole request: RFC 9110 section 7.8.
+    /// Handles a 101 response. It is valid only if the request asked for an upgrade and has been sent completely (RFC
+    /// 9110 section 7.8).
     private mutating func switchProtocols() -> ExchangeActions {
         guard request.wantsUpgrade, requestEnded else { return fail(.backendFaulty(.unexpectedSwitch)) }
         phase = .tunnel
         return [.forwardResponse, .startTunnel]
     }
 
-    /// The response is complete.
+    /// Ends the exchange after a complete response, and decides whether the backend connection can be reused.
     mutating func complete(upstreamIsClean: Bool) -> ExchangeActions {
         let upstream: ExchangeActions =
             upstreamIsClean && responsePersists && requestEnded && responseFraming != .untilClose
@@ -86,14 +87,14 @@ extension Exchange {
         return [upstream, .endResponse, .end]
     }
 
-    /// The response can not be completed.
+    /// Ends the exchange when a response that has already started cannot be completed.
     mutating func cutShort(_ failure: ExchangeAnswer) -> ExchangeActions {
         self.failure = failure
         phase = .over
         return [.discardUpstream, .cutShort]
     }
 
-    /// The client is gone, or as good as that.
+    /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
     mutating func abandon(_ failure: ExchangeAnswer) -> ExchangeActions {
         self.failure = failure
         phase = .over

@@ -1,4 +1,5 @@
-/// The table of phases and events. What several cells share is in `Exchange+Outcomes.swift`.
+/// The transition table of an exchange, with one function per phase. Shared transitions are in
+/// `Exchange+Outcomes.swift`.
 extension Exchange {
 
     mutating func whenConnecting(_ event: ExchangeEvent) -> ExchangeActions {
@@ -68,7 +69,8 @@ extension Exchange {
         }
     }
 
-    /// What the client's side does before it got a response head, and what is not about either side.
+    /// Handles the client-side events, and the events that concern neither side, that occur before the client gets a
+    /// response head.
     private mutating func beforeReply(_ event: ExchangeEvent) -> ExchangeActions {
         switch event {
         case .invalidRequest(let fault):

@@ -1,65 +1,66 @@
 import Posix
 
-/// The course of one request, as a state machine without bytes, sockets or clock.
+/// The state machine of one request and its response. It has no buffers, sockets or clock.
 ///
-/// A worker reports events and carries out the actions they return. Attempts at backends, interim and early responses,
-/// upgrades and every kind of loss are decided here (RFC 9110). What the end of a request means for the client's connection is
-/// decided by that one's session, see `HTTP1Session`.
+/// A worker reports events and carries out the returned actions. The exchange decides on retries, interim and early
+/// responses, upgrades and lost connections (RFC 9110). `HTTP1Session` decides what the end of a request means for the
+/// client's connection.
 package struct Exchange: Sendable {
-    /// How often a request is sent again that a backend may have seen, whatever the configuration says: its greatest
-    /// number, and one more for a connection from the pool that was dead. How many an upstream wants, and how long a
-    /// request goes on that nobody has seen, is for the worker, which then reports `unavailable`.
+    /// The hard limit on resending a request that a backend may have seen: the largest configurable retry count, plus
+    /// one for a dead pooled connection. The worker enforces the upstream's own retry count, and the time limit for a
+    /// request that no backend has seen, by reporting `unavailable`.
     package static let maximumRepetitions: UInt8 = 11
-    /// Interim responses passed on for one request: some servers send one every few seconds while they work.
+    /// The maximum number of interim responses that are forwarded for one request. It is high because some servers send
+    /// one every few seconds while they work.
     package static let maximumInterimResponses: UInt8 = 250
 
     enum Phase: UInt8 {
-        /// A backend is being picked or connected.
+        /// A backend is being selected or connected to.
         case connecting
-        /// The request is going out; no final response head yet.
+        /// The request is being sent, and no final response head has arrived yet.
         case awaiting
-        /// The response head went to the client; its body follows.
+        /// The response head has been sent to the client, and the body is being forwarded.
         case replying
-        /// Switched protocols: bytes pass both ways.
+        /// The protocol was switched, and bytes are relayed in both directions.
         case tunnel
-        /// Nothing more is to be decided or reported.
         case over
     }
 
     var phase = Phase.connecting
-    /// Plain GET where its head could not be read.
+    /// The traits of the request, or those of a plain GET if its head could not be parsed.
     package let request: RequestTraits
-    /// All of the request was taken from the client. Always so in a tunnel.
+    /// True once the whole request has been read from the client. This is always true in a tunnel.
     package internal(set) var requestEnded: Bool
-    /// The whole request as sent so far is still there to be sent again.
+    /// True while all request bytes sent so far are still buffered, so that the request can be sent again.
     var requestKept = true
-    /// A byte of a response came: never while connecting, always once the client has a head.
+    /// True once any byte of a response has arrived. It is never true while connecting, and always true once the client
+    /// has a response head.
     var replied = false
-    /// The present attempt is not the first.
     package internal(set) var isRetried = false
-    /// Of attempts that a backend may have seen; at most `maximumRepetitions`.
+    /// The number of retries after attempts that a backend may have seen, at most `maxResends`.
     var repetitions: UInt8 = 0
     package internal(set) var interimResponses: UInt8 = 0
     var responsePersists = false
     var responseFraming = BodyFraming.none
-    /// The client will send nothing more behind the request.
+    /// True once the client has half-closed its connection and will send nothing more.
     var clientEnded = false
-    /// The backend sent FIN; tunnels only.
+    /// True once the backend has sent a FIN. It is tracked only for tunnels.
     var upstreamEnded = false
 
-    /// Why the latest attempt failed; what to say on `respond`.
+    /// The response to send on the `respond` action. Between attempts it holds the failure of the latest one.
     package internal(set) var answer = ExchangeAnswer.noBackend
 
-    /// Why the client gets no complete response of a backend; nil until the request is over.
+    /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
     package internal(set) var failure: ExchangeAnswer?
 
-    /// Begins with a request for which a backend is to be picked and connected.
+    /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
     package init(_ request: RequestTraits) {
         self.request = request
         requestEnded = request.framing.isEmpty
     }
 
-    /// Of a request whose head can not be read, or does not come: it is to be answered.
+    /// An exchange for a request whose head is malformed or never arrived, and which therefore needs a local error
+    /// response.
     package static var ofUnreadHead: Exchange {
         var exchange = Exchange(RequestTraits())
         exchange.requestEnded = false
@@ -69,16 +70,18 @@ package struct Exchange: Sendable {
     package var isTunnel: Bool { phase == .tunnel }
     package var isOver: Bool { phase == .over }
 
-    /// Whether the request can be sent again after what came of it so far: the client has been told nothing of it.
+    /// True if a retry is still possible: the request is replayable, the resend limit is not reached, and the client
+    /// has not been sent any response.
     package var canTryAgain: Bool {
         phase == .awaiting && interimResponses == 0 && requestKept && repetitions < Exchange.maximumRepetitions
     }
 
-    /// And it does no harm if a backend has carried it out already.
+    /// True if a retry is possible and also harmless should a backend have processed the request already, because the
+    /// method is idempotent.
     package var mayTryAgain: Bool { canTryAgain && request.method.isIdempotent }
 
-    /// Takes one event. Traps on events that can not occur in the present phase: those are errors of the caller,
-    /// never of a client or backend.
+    /// Handles one event and returns the actions to carry out. Traps on an event that is impossible in the current
+    /// phase, which is always a bug in the caller and cannot be provoked by a client or backend.
     package mutating func handle(_ event: ExchangeEvent) -> ExchangeActions {
         defer { assertInvariant(brokenInvariant == nil, "\(brokenInvariant ?? "") after \(event)") }
         return switch phase {
@@ -90,7 +93,8 @@ package struct Exchange: Sendable {
         }
     }
 
-    /// Of those that stand at the fields. Debug builds and tests assert them after each event.
+    /// Describes the first violated invariant of the exchange's state, or is nil if all hold. Debug builds and tests
+    /// check it after each event.
     package var brokenInvariant: StaticString? {
         if repetitions > Self.maximumRepetitions { return "too many repetitions" }
         if failure != nil, phase != .over { return "goes on after a failure" }
@@ -103,7 +107,8 @@ package struct Exchange: Sendable {
         }
     }
 
-    /// An error of the caller, too, but a release goes on: nobody's request depends on it any more.
+    /// An event after the exchange has finished is a bug in the caller. Release builds ignore it, because no request
+    /// depends on it any more.
     private func tooLate(_ event: ExchangeEvent) -> ExchangeActions {
         assertInvariant(false, "\(event) after the request was over")
         return []

@@ -1,45 +1,41 @@
-/// What a worker has to do after an event, in the order of the list below.
+/// The actions that a worker must carry out after an exchange event, in the order in which they are declared.
 package struct ExchangeActions: OptionSet, Sendable {
     package let rawValue: UInt32
     package init(rawValue: UInt32) { self.rawValue = rawValue }
 
-    /// Put the backend connection into the pool.
     package static let keepUpstream = ExchangeActions(rawValue: 1 << 0)
-    /// Close the backend connection, or give up connecting, if there is one.
+    /// Close the backend connection or cancel its connect, if there is one.
     package static let discardUpstream = ExchangeActions(rawValue: 1 << 1)
-    /// Pick a backend and connect or take a pooled connection; then report `connected`, `connectFailed`,
+    /// Select a backend and connect to it or reuse a pooled connection. Then report `connected`, `connectFailed`,
     /// `unroutable` or `unavailable`.
     package static let connect = ExchangeActions(rawValue: 1 << 2)
-    /// The same with another backend if there is one, else again; the request is sent again from its first byte.
+    /// Connect again, to a different backend if there is one, and resend the request from its first byte.
     package static let retry = ExchangeActions(rawValue: 1 << 3)
-    /// Write the request head and what is there of the body.
+    /// Send the request head, and the body bytes received so far, to the backend.
     package static let forwardRequest = ExchangeActions(rawValue: 1 << 4)
-    /// Write what is there of the body; after `requestEnd` with its end.
+    /// Send the available request body bytes to the backend. After `requestEnd`, also terminate the body.
     package static let forwardRequestBody = ExchangeActions(rawValue: 1 << 5)
-    /// Write the interim response head, complete in itself.
     package static let forwardInterim = ExchangeActions(rawValue: 1 << 6)
-    /// Write the response head.
     package static let forwardResponse = ExchangeActions(rawValue: 1 << 7)
-    /// Write what is there of the body.
     package static let forwardResponseBody = ExchangeActions(rawValue: 1 << 8)
-    /// Write what is left of the body, and its end.
     package static let endResponse = ExchangeActions(rawValue: 1 << 9)
-    /// Write a complete response of our own: `answer`.
+    /// Send the complete local response that `Exchange.localResponse` describes.
     package static let respond = ExchangeActions(rawValue: 1 << 10)
-    /// From now on pass bytes both ways as they are.
+    /// From now on, relay bytes unchanged between the client and the backend.
     package static let startTunnel = ExchangeActions(rawValue: 1 << 11)
-    /// After all pending bytes, tell the backend that nothing follows.
+    /// Send a FIN to the backend after all pending bytes.
     package static let halfCloseUpstream = ExchangeActions(rawValue: 1 << 12)
-    /// After all pending bytes, tell the client that nothing follows.
+    /// Send a FIN to the client after all pending bytes.
     package static let halfCloseClient = ExchangeActions(rawValue: 1 << 13)
 
-    // Each request ends with one of these. The session then decides whether the connection stays open.
+    // Every exchange ends with one of `end`, `truncate` and `abandon`. The session then decides whether the client
+    // connection stays open.
 
-    /// The client has got its answer, or the tunnel has ended.
+    /// The exchange ended normally: the client has its response, or the tunnel has closed.
     package static let end = ExchangeActions(rawValue: 1 << 14)
-    /// The client gets no more of its answer.
+    /// The exchange ended in the middle of the response, and the client will not get the rest.
     package static let cutShort = ExchangeActions(rawValue: 1 << 15)
-    /// The client is gone or as good as that, or a tunnel was cut.
+    /// The exchange ended because the client disconnected or stopped reading, or because a tunnel broke.
     package static let abandon = ExchangeActions(rawValue: 1 << 16)
 
     package static let endings: ExchangeActions = [.end, .cutShort, .abandon]

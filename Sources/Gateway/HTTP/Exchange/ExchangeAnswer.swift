@@ -1,52 +1,49 @@
-/// A response that the gateway makes itself, or why one that had begun, or the wait for it, ended too early.
+/// A response that the gateway generates itself, or the reason why an exchange was aborted before its response was
+/// complete.
 package enum ExchangeAnswer: Equatable, Sendable {
     case faultyRequest(HTTPFault)
     case incompleteRequest
     case requestTimeout
     case noRoute
-    /// The request may go no further, RFC 9110 section 7.6.2.
+    /// Max-Forwards is 0, so the gateway must respond itself (RFC 9110 section 7.6.2).
     case lastHop
     case tooManyConnections
-    /// The listener serves HTTPS alone, and says where.
     case movedToHTTPS
-    /// The route sends the request elsewhere, with this status.
     case redirected(UInt16)
-    /// The route has an answer of its own.
+    /// The route is configured with a fixed response that has this status.
     case given(UInt16)
     case preflight
-    /// The route's page takes the place of what a backend answered with this status.
+    /// The route's error page replaces a backend response that had this status.
     case replaced(UInt16)
-    /// The route does not serve this client.
+    /// The route's access rules deny the client's IP address.
     case addressRefused
-    /// The route is for consumers, and the client has shown nothing that makes it one.
+    /// The route requires authentication, and the client presented no valid credentials.
     case unauthenticated
-    /// Whether the client is who it says can not be found out now.
+    /// The client's credentials cannot be verified at the moment.
     case unverifiable
-    /// The route is for other consumers.
+    /// The consumer is authenticated but not allowed to use the route.
     case consumerRefused
-    /// The client has asked for more than a limit of the route allows.
     case rateLimited
-    /// A preflight for a page that the route does not let ask.
+    /// A CORS preflight came from an origin that the route does not allow.
     case originRefused
-    /// A backend could read the request as one for a route with other access rules.
+    /// A backend could interpret the request as belonging to a route with different access rules.
     case ambiguousRequest
     case noBackend
-    /// Too many requests wait for the upstream.
     case overloaded
-    /// The request waited for room at its upstream for as long as it may.
+    /// The request timed out while it was queued for capacity at its upstream.
     case waitedTooLong
     case backendUnreachable
     case backendLost
     case backendFaulty(HTTPFault)
-    /// With this status, and then no other backend could be found.
+    /// A backend responded with this retryable status, and no other backend was available for the retry.
     case backendRefused(UInt16)
     case connectTimeout
     case responseTimeout
     case totalTimeout
 
-    // Nobody is told of these.
+    // The remaining cases are only logged and counted. No response is sent for them.
 
-    /// The backend closed the connection within its response, or sent no more of it.
+    /// The backend closed the connection or stalled in the middle of its response.
     case responseCutShort
     case clientGone
     case clientTooSlow
@@ -73,7 +70,6 @@ package enum ExchangeAnswer: Equatable, Sendable {
         }
     }
 
-    /// After which the client may ask again.
     package var retryAfterSeconds: Int? {
         switch self {
         case .overloaded, .waitedTooLong, .unverifiable: 1
@@ -86,7 +82,7 @@ package enum ExchangeAnswer: Equatable, Sendable {
         }
     }
 
-    /// One line for the body of the answer and for the log.
+    /// A one-line explanation for the response body and the log.
     package var reason: StaticString {
         switch self {
         case .faultyRequest(let fault), .backendFaulty(let fault): fault.reason

@@ -1,81 +1,80 @@
-/// What a worker reports to an exchange.
+/// An event that a worker reports to an exchange.
 ///
-/// Read a socket dry before reporting that it ended or was lost: a backend may answer and then reset.
+/// Drain a socket before reporting its EOF or loss, because a backend may send a response and then reset the
+/// connection.
 package enum ExchangeEvent: Sendable {
-    // From the client.
+    // MARK: Events from the client
 
-    /// The head or the body framing of the request is faulty.
+    /// The request head or the framing of the request body is malformed.
     case invalidRequest(HTTPFault)
-    /// Bytes of the request body are there.
     case requestBody
-    /// The request body is complete. Not reported for requests whose body framing is empty.
+    /// The request body is complete. This is not reported for requests without a body.
     case requestEnd
-    /// Request bytes that were sent are no longer kept, so the request can not be sent again.
+    /// Request bytes that were already sent are no longer buffered, so the request cannot be retried.
     case requestNotKept
-    /// The client will send nothing more, but may still read.
+    /// The client has half-closed its connection. It will send nothing more, but may still read.
     case clientEnd
     /// The client reset the connection, or writing to it failed.
     case clientLost
 
-    // From routing.
+    // MARK: Events from routing
 
-    /// No route takes this request.
     case unroutable
-    /// The gateway answers this request itself.
     case answered(ExchangeAnswer)
-    /// The client gets an answer that was kept for it. Report `responseEnd` when all of it was sent.
+    /// The client is served a cached response. Report `responseEnd` once all of it has been sent.
     case stored
-    /// No backend can take this request, or it has had all the attempts and time that it may.
+    /// No backend can take the request, or the request has used up its attempts or its time.
     case unavailable
 
-    // From the backend.
+    // MARK: Events from the backend
 
-    /// A connection is ready, new or from the pool.
+    /// A new or pooled backend connection is ready.
     case connected
     case connectFailed
-    /// First bytes of a response came, but not the whole head.
+    /// The first bytes of a response have arrived, but not yet its complete head.
     case responseStarted
-    /// A response head was parsed, interim ones included. Follow a head whose body framing is empty with
-    /// `responseEnd` (except interim ones and 101).
+    /// An interim or final response head was parsed. If a final response other than 101 has no body, report
+    /// `responseEnd` next.
     case response(ResponseTraits)
     case invalidResponse(HTTPFault)
     case responseBody
-    /// The body is complete by its framing. `isClean`: every request byte was written and no surplus came in.
+    /// The response body is complete according to its framing. `isClean` is true if the whole request was written and
+    /// no extra bytes followed the response.
     case responseEnd(isClean: Bool)
-    /// The backend will send nothing more. See `Delivery`.
+    /// The backend has closed its side of the connection. The payload says how much of the request may have reached it.
     case upstreamEnd(Delivery)
     /// The backend reset the connection, or writing to it failed.
     case upstreamLost(Delivery)
 
-    /// The worker takes what came of this attempt, or that nothing came, for a failure that another backend may spare
-    /// the client. Only when `mayTryAgain`, and with another backend at hand.
+    /// The worker treats this attempt's response, or the lack of one, as a failure and retries on another backend.
+    /// Report it only if `canRetrySafely` is true and another backend is available.
     case tryAgain(ExchangeAnswer)
-    /// The same after an answer which means that the request may be repeated, whatever its method. Only when `canTryAgain`.
+    /// The backend's response means that the request may be retried whatever its method, such as a retryable gRPC
+    /// status. Report it only if `canRetry` is true.
     case declined
 
-    // From elsewhere.
 
     case timeout(ExchangeTimeout)
 }
 
-/// How far this request got on a backend connection that died.
+/// How far a request got on a backend connection that died.
 package enum Delivery: Sendable, CaseIterable {
-    /// No byte of it was handed to the kernel.
+    /// No byte of the request was handed to the kernel.
     case unsent
-    /// The kernel knows of no byte of it that the backend's kernel acknowledged (`tcpi_bytes_acked` unchanged).
+    /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).
     case unacknowledged
     case possible
 }
 
 package enum ExchangeTimeout: Sendable {
-    /// The rest of the request did not come.
+    /// The rest of the request did not arrive in time.
     case request
     case connect
     case responseHead
     case responseBody
-    /// The whole of one request took as long as it may.
+    /// The exchange as a whole exceeded its time limit.
     case total
-    /// The client takes no bytes of the response.
+    /// The client stopped reading the response.
     case clientWrite
     case tunnel
 }

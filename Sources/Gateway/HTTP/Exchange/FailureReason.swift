@@ -1,4 +1,4 @@
-/// Why a request got no complete response of a backend, as the access log and the metrics name it.
+/// The reason why a request got no complete response from a backend, as reported in the access log and metrics.
 package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     case faultyRequest, incompleteRequest, requestTimeout, noRoute, tooManyConnections
     case noBackend, tooManyWaiting, waitedTooLong
@@ -41,12 +41,13 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// The time that the request took was a backend's.
+    /// True if the failed request spent its time waiting for a backend, so that its duration belongs in the latency
+    /// histogram.
     var isBackendsTime: Bool { self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends }
 }
 
 extension ExchangeAnswer {
-    /// Nil where the gateway answers as it should.
+    /// The reason to log and count, or nil if this local response is intended, such as a redirect.
     package var failure: FailureReason? {
         switch self {
         case .faultyRequest: .faultyRequest
@@ -78,7 +79,6 @@ extension ExchangeAnswer {
         }
     }
 
-    /// What exactly was wrong with a message.
     var fault: HTTPFault? {
         switch self {
         case .faultyRequest(let fault), .backendFaulty(let fault): fault

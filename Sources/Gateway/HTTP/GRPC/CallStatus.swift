@@ -1,4 +1,4 @@
-/// A status of a gRPC call that the gateway gives or acts on, with its number in gRPC.
+/// The gRPC status codes that the gateway generates or acts on.
 enum CallStatus: UInt8 {
     case cancelled = 1
     case unknown = 2
@@ -11,7 +11,7 @@ enum CallStatus: UInt8 {
     case unavailable = 14
     case unauthenticated = 16
 
-    /// Of a call that a backend ends with its first head ("trailers-only"); nil for all other answers.
+    /// Reads the status from a gRPC Trailers-Only response. Returns nil for any other response.
     init?(_ head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
         guard head.traits.status == 200, head.traits.framing.isEmpty,
             let index = (0..<head.fieldCount).first(where: { source.equals(fields[$0].name, "grpc-status") })
@@ -21,8 +21,8 @@ enum CallStatus: UInt8 {
         self.init(rawValue: digits.reduce(0) { $0 * 10 + ($1 - 0x30) })
     }
 
-    /// As gRPC's clients read statuses of HTTP, but for two, for which that is a status after which they ask again at once: 429,
-    /// and the end of the time that the request may take in all.
+    /// Maps a local response to a gRPC status in the way that gRPC clients map HTTP status codes. The exceptions are
+    /// 429 and the total timeout, which would map to UNAVAILABLE and make clients retry at once.
     init(_ answer: ExchangeAnswer) {
         if answer == .totalTimeout {
             self = .deadlineExceeded

@@ -1,13 +1,14 @@
 import Posix
 
-/// What the head of a request says of a gRPC call.
+/// The gRPC-specific information in a request head.
 package struct GRPCCall: Equatable, Sendable {
     private static let longestTimeout = Nanoseconds.seconds(365 * 86_400)
 
-    /// For which the client waits; nil: for as long as it takes.
+    /// The client's timeout from the `grpc-timeout` field, or nil if the call has no deadline.
     package private(set) var timeout: Nanoseconds?
 
-    /// Nil for other requests. All calls say `TE: trailers`, so that most heads need no look at their fields.
+    /// Returns nil if the request is not a gRPC call. Every call sends `TE: trailers`, so most other requests are ruled
+    /// out without scanning their fields.
     @inline(__always)
     package init?(_ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable) {
         guard head.takesTrailers else { return nil }
@@ -28,7 +29,7 @@ package struct GRPCCall: Equatable, Sendable {
         if !isCall { return nil }
     }
 
-    /// Whether a Content-Type is one of gRPC's. gRPC-Web has another protocol.
+    /// Returns whether a Content-Type value denotes gRPC. gRPC-Web is a different protocol and does not match.
     static func isType(_ value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let type: StaticString = "application/grpc"
         let count = type.utf8CodeUnitCount
@@ -40,7 +41,7 @@ package struct GRPCCall: Equatable, Sendable {
         return next == UInt8(ascii: "+") || next == .semicolon || next.isWhitespace
     }
 
-    /// One to eight digits and a unit. What is neither says nothing.
+    /// Parses a `grpc-timeout` value, which is one to eight digits and a unit. Returns nil for an invalid value.
     private static func duration(_ source: UnsafeRawBufferPointer, _ value: ByteSlice) -> Nanoseconds? {
         guard 2...9 ~= value.count, let unit = unit(source[value.end - 1]) else { return nil }
         var number: UInt64 = 0

@@ -1,11 +1,11 @@
-/// What one look at incoming body bytes brought.
 package struct BodyProgress: Equatable, Sendable {
-    /// Bytes that belonged to the body, framing included. What follows them is another message, or, while the body is not
-    /// complete, has to be there again in front of the next bytes.
+    /// The number of input bytes that belonged to the body, including framing. If the body is complete, the remaining
+    /// bytes belong to the next message. Otherwise they must be passed in again, ahead of the next input.
     package var consumed: Int
-    /// Where the data lies now, within the bytes that were looked at.
+    /// The location of the decoded body data within the input buffer.
     package var data: Range<Int>
-    /// The same of the trailer fields that go on: whole lines, behind the data.
+    /// The location of the trailer fields to forward within the input buffer. They are complete lines that follow the
+    /// data.
     package var trailer = 0..<0
     package var isComplete: Bool
 
@@ -16,12 +16,13 @@ package struct BodyProgress: Equatable, Sendable {
     }
 }
 
-/// Whose body it is: that of a client is held to the letter, as it could be made to be read in two ways.
+/// The side that sent a body. A client's body is parsed strictly, because an attacker could craft it to be read in two
+/// ways.
 package enum BodySender: UInt8, Sendable {
     case client, backend
 }
 
-/// Finds the end of a message body and frees its data from framing.
+/// Finds the end of a message body and strips the framing from its data.
 package struct BodyDecoder: Sendable {
     private enum Mode {
         case counted(remaining: UInt64)
@@ -41,7 +42,7 @@ package struct BodyDecoder: Sendable {
             }
     }
 
-    /// Takes the bytes that came next. Chunked bodies are compacted in place.
+    /// Decodes the next bytes of the body. A chunked body is compacted in place.
     package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPFault) -> BodyProgress {
         switch mode {
         case .counted(let remaining):
@@ -57,7 +58,7 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// Counts bytes that went by without being looked at (splice). Only for bodies of a known length.
+    /// Accounts for body bytes that were spliced and so never decoded. This is valid only for a body of known length.
     package mutating func skip(_ count: UInt64) {
         guard case .counted(let remaining) = mode, count <= remaining else {
             preconditionFailure("skipped \(count) bytes that the body does not have")
@@ -65,7 +66,6 @@ package struct BodyDecoder: Sendable {
         mode = .counted(remaining: remaining - count)
     }
 
-    /// Whether only the end of the connection ends the body.
     package var isUntilClose: Bool {
         switch mode {
         case .untilClose: true
@@ -73,7 +73,7 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// The framing was not as it should be, so that its sender's connection serves no other request.
+    /// True if invalid chunked framing was tolerated. The sender's connection must then not be reused.
     package var isMended: Bool {
         switch mode {
         case .chunked(let decoder): decoder.isMended
@@ -81,7 +81,8 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// The last chunk is there, with which a body is complete, although the line behind it is not (RFC 9112 section 8).
+    /// True if the last chunk has arrived but the trailer section or the final CRLF has not. The body already counts as
+    /// complete (RFC 9112 section 8).
     package var lacksOnlyTrailer: Bool {
         switch mode {
         case .chunked(let decoder): decoder.lacksOnlyTrailer
@@ -89,7 +90,7 @@ package struct BodyDecoder: Sendable {
         }
     }
 
-    /// Bytes that are known to be missing; nil unless the length was stated.
+    /// The number of body bytes still expected, or nil if the length is not known.
     package var remaining: UInt64? {
         switch mode {
         case .counted(let remaining): remaining

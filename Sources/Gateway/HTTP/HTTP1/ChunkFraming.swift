@@ -1,16 +1,15 @@
-/// The framing of chunks that we write, RFC 9112 section 7.1.
+/// The framing for chunked bodies that the gateway writes (RFC 9112 section 7.1).
 package enum ChunkFraming {
-    /// Room to leave in front of data for `writeSize`.
+    /// The space to reserve before a chunk's data for `writeSizeLine`.
     package static let maximumSizeBytes = 18
-    /// Goes behind the data of each chunk.
     package static let dataEnd: StaticString = "\r\n"
-    /// A chunk of size zero: the trailer section follows, and an empty line.
+    /// The zero-size chunk that ends the data. The trailer section and an empty line must follow it.
     package static let lastChunk: StaticString = "0\r\n"
-    /// The last chunk and an empty trailer section.
+    /// The last chunk followed by an empty trailer section.
     package static let bodyEnd: StaticString = "0\r\n\r\n"
 
-    /// Writes the size line of a chunk of `count` > 0 bytes so that it ends at `index` of `buffer`; returns where it
-    /// begins. There must be `maximumSizeBytes` in front of `index`.
+    /// Writes the size line for a non-empty chunk of `count` bytes so that it ends at `index`, and returns where the
+    /// line starts. `buffer` must have `maxSizeLineBytes` free before `index`.
     package static func writeSize(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer) -> Int {
         precondition(count > 0, "a chunk of no data would end the body")
         var start = index - 2

@@ -1,13 +1,13 @@
-/// Decodes a chunked body in place, RFC 9112 section 7.1: what stays is data, and the trailer fields that go on.
+/// Decodes a chunked body in place (RFC 9112 section 7.1), leaving only the data and the trailer fields to forward.
 ///
-/// Chunk extensions are checked for form and dropped, as a recipient that does not know them must do. Of backends is
-/// taken what has one meaning, although it is not as it should be.
+/// Chunk extensions are validated and then dropped, as a recipient that does not recognize them must do. Invalid
+/// framing is tolerated from backends as long as it is unambiguous.
 package struct ChunkedDecoder: Sendable {
-    /// Digits of a chunk size that are more than leading zeros.
     private static let sizeLimit: UInt64 = 1 << 60
-    /// Digits that cost nothing, leading zeros included.
+    /// The number of digits in a chunk size, including leading zeros, that do not count as overhead.
     private static let ordinaryDigits: UInt8 = 15
-    /// By which extensions, white space and further zeros may exceed the data: they cost their reader time.
+    /// The number of bytes by which chunk extensions, whitespace and extra leading zeros may exceed the body data. The
+    /// limit exists because parsing them costs CPU time.
     private static let maximumSurplus: UInt64 = 4 * 1024
 
     private enum State: UInt8 {
@@ -18,9 +18,9 @@ package struct ChunkedDecoder: Sendable {
     private let sender: BodySender
     private var state = State.size
     private var sizeDigits: UInt8 = 0
-    /// Something was not as it should be.
+    /// True if invalid but unambiguous framing was tolerated.
     private(set) var isMended = false
-    /// Of the present chunk.
+    /// The number of data bytes left in the current chunk.
     private var remaining: UInt64 = 0
     private var surplus: UInt64 = 0
 
@@ -28,7 +28,7 @@ package struct ChunkedDecoder: Sendable {
 
     var lacksOnlyTrailer: Bool { state == .trailer }
 
-    /// Decodes from the start of `bytes`, moving the data to the front of it.
+    /// Decodes `bytes` and moves the chunk data to the front of the buffer.
     package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPFault) -> BodyProgress {
         var progress = BodyProgress(consumed: 0, data: 0..<0, isComplete: false)
         var written = 0
@@ -61,7 +61,7 @@ package struct ChunkedDecoder: Sendable {
         UnsafeMutableRawBufferPointer(rebasing: bytes[target..<target + count]).copyMemory(from: data)
     }
 
-    /// Takes one byte outside of chunk data and trailer.
+    /// Advances the state machine by one byte that is neither chunk data nor part of the trailer section.
     private mutating func step(_ byte: UInt8) throws(HTTPFault) {
         switch state {
         case .size, .sizeSpace:
@@ -81,7 +81,8 @@ package struct ChunkedDecoder: Sendable {
         }
     }
 
-    /// Whether a fault of one meaning may pass.
+    /// Returns whether an unambiguous framing error may be tolerated, which is true only for backends, and records the
+    /// repair.
     private mutating func mends() -> Bool {
         isMended = isMended || sender == .backend
         return sender == .backend
@@ -103,7 +104,7 @@ package struct ChunkedDecoder: Sendable {
         guard sizeDigits > 0 else { throw .invalidChunkSize }
         switch byte {
         case .semicolon: state = .extensionStart
-        // White space may stand in front of an extension; some servers fill the line with it.
+        // Whitespace may precede a chunk extension, and some servers pad the size line with it.
         case .space, .horizontalTab:
             try countSurplus()
             state = .sizeSpace
@@ -122,8 +123,8 @@ package struct ChunkedDecoder: Sendable {
         guard surplus <= Self.maximumSurplus else { throw .chunkExtensionTooLong }
     }
 
-    /// A name, and a value that is a token or quoted (RFC 9112 section 7.1.1). Where a recipient could take another
-    /// character for the end of the line, it is refused.
+    /// Parses one byte of a chunk extension: a name, and a value that is a token or a quoted string (RFC 9112 section
+    /// 7.1.1). Characters that another recipient could mistake for the end of the line are rejected.
     private mutating func chunkExtension(_ byte: UInt8) throws(HTTPFault) {
         try countSurplus()
         if byte == .lineFeed { throw .bareLineFeed }

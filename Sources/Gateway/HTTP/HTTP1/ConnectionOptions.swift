@@ -1,13 +1,13 @@
-/// What the Connection fields of one head say, RFC 9110 section 7.6.1.
+/// The options in the Connection fields of one head (RFC 9110 section 7.6.1).
 struct ConnectionOptions {
-    /// Of all lines together. Each field of a head is looked for in them.
+    /// The limit for all Connection values together. It bounds the cost of searching them for each field of the head.
     private static let maximumBytes = 1024
 
     private var byteCount = 0
     private(set) var close = false
     private(set) var keepAlive = false
     private(set) var upgrade = false
-    /// Names a field that would otherwise be forwarded.
+    /// True if an option names a field that would otherwise be forwarded.
     private(set) var namesFields = false
 
     mutating func add(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
@@ -37,7 +37,7 @@ struct ConnectionOptions {
         }
     }
 
-    /// Whether the sender keeps the connection open after this message, RFC 9112 section 9.3.
+    /// Returns whether the sender keeps the connection open after this message (RFC 9112 section 9.3).
     func isPersistent(version: HTTPVersion) -> Bool {
         switch version {
         case .http10: keepAlive && !close

@@ -1,6 +1,7 @@
-/// Field lines of a head or a trailer section, RFC 9112 section 5.
+/// Parses the field lines of a head or a trailer section (RFC 9112 section 5).
 enum FieldLine {
-    /// Reads the field line at `position` and moves behind it; false behind the empty line that ends the section.
+    /// Parses the field line at `position` and advances past it. Returns false after consuming the empty line that ends
+    /// the section.
     @inline(__always)
     static func next(
         _ bytes: RawSpan, at position: inout Int, into field: inout HeaderField
@@ -24,7 +25,7 @@ enum FieldLine {
         return true
     }
 
-    /// Expects CRLF at `index`; returns the index behind it.
+    /// Requires a CRLF at `index` and returns the index after it.
     @inline(__always)
     static func endOfLine(_ bytes: RawSpan, at index: Int) throws(ParseStop) -> Int {
         guard try Scan.required(bytes, index) == .carriageReturn else {
@@ -34,7 +35,8 @@ enum FieldLine {
         return index &+ 2
     }
 
-    /// The line at `position` does not begin with a name and a colon.
+    /// Handles a line that does not start with a name and a colon. Returns false if it is the empty line that ends the
+    /// section, and throws otherwise.
     private static func endOrFault(
         _ bytes: RawSpan, at position: inout Int, nameEnd: Int
     ) throws(ParseStop) -> Bool {

@@ -1,12 +1,12 @@
-/// Content-Length and Transfer-Encoding of one head, held to the letter of RFC 9112 section 6: every laxity in
-/// this place was somebody's request smuggling.
+/// The Content-Length and Transfer-Encoding fields of one head. They are validated strictly against RFC 9112 section 6,
+/// because any leniency here enables request smuggling.
 struct FramingFields {
     private(set) var contentLength: UInt64?
     private(set) var hasTransferEncoding = false
     private var endsInChunked = false
     private var hasOtherCoding = false
 
-    /// Takes one Content-Length line. Lists are refused even when their members agree.
+    /// Parses one Content-Length line. A list is rejected even if all its values are equal.
     mutating func addContentLength(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
         guard contentLength == nil else { throw .fault(.repeatedContentLength) }
         guard !value.isEmpty else { throw .fault(.invalidContentLength) }
@@ -22,7 +22,7 @@ struct FramingFields {
         contentLength = length
     }
 
-    /// Takes one Transfer-Encoding line. Empty list elements are refused.
+    /// Parses one Transfer-Encoding line. Empty list elements are rejected.
     mutating func addTransferEncoding(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
         hasTransferEncoding = true
         guard !value.isEmpty, Scan.byte(bytes, value.end &- 1) != .comma else {
@@ -49,7 +49,8 @@ struct FramingFields {
         return next < element.end && Scan.byte(bytes, next) == .semicolon
     }
 
-    /// Whether the body is chunked, after all fields were taken. Nothing but chunked is decoded here.
+    /// Returns whether the body is chunked, and throws for any other transfer coding. Call this after all fields have
+    /// been added.
     func isChunked(version: HTTPVersion) throws(ParseStop) -> Bool {
         guard hasTransferEncoding else { return false }
         guard version == .http11 else { throw .fault(.transferEncodingInHTTP10) }

@@ -1,6 +1,7 @@
-/// Fields that each hop says for itself.
+/// Writes the fields that each hop generates for itself: Via, Upgrade and the framing fields.
 enum HopFields {
-    /// The Via entry of a message that came in `version`; the gateway calls itself by a pseudonym.
+    /// Returns the Via line for a message that was received with `version`. The gateway uses a pseudonym instead of its
+    /// host name.
     @inline(__always)
     static func via(_ version: HTTPVersion) -> StaticString {
         switch version {
@@ -26,7 +27,6 @@ enum HopFields {
         output.write("\r\n")
     }
 
-    /// Repeats the Upgrade fields of a message.
     static func writeUpgrade(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, to output: inout HeadOutput
     ) {

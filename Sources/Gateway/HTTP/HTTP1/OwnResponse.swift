@@ -1,15 +1,17 @@
-/// A complete response of the gateway itself.
+/// Serializes a complete response that the gateway generates itself.
 package enum OwnResponse {
-    /// Any head fits: a place to ask instead can be as long as a request's head, and a route may add lines.
+    /// Large enough for any local response head: a Location value can be as long as a request head, and a route may add
+    /// field lines.
     static let headRoom = HeadLimits.standardBytes + HeadEdits.maximumBytes + (8 << 10)
-    /// Any text of a configuration fits, with what it says of an ordinary request.
+    /// Large enough for any configured response body, with its variables expanded for an ordinary request.
     static let bodyRoom = 128 << 10
 
-    /// Writes the response into `buffer`, which must have `headRoom` in front of `body`. Returns all that is to be sent.
+    /// Writes the response head directly before `body` and returns the bytes to send. `body` must start at offset
+    /// `headCapacity` of `buffer`.
     ///
     /// - Parameters:
-    ///   - type: of the body; empty for an answer without one.
-    ///   - isHead: the request was a HEAD, so the body is left out.
+    ///   - contentType: The media type of the body, or empty if there is no body.
+    ///   - isHead: True for a HEAD request, whose response omits the body.
     static func write(
         status: UInt16, type: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer, isHead: Bool,
         settings: ReplySettings,

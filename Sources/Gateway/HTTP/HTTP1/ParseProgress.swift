@@ -1,14 +1,16 @@
-/// How much of an unfinished head was looked at, so that one sent in drips is not parsed again for every byte.
+/// Tracks how much of an incomplete head has been scanned, so that a head that trickles in is not parsed again for
+/// every byte.
 ///
-/// A line is judged once its LF is there. Without a new LF nothing can have been decided, so a head is parsed at
-/// most once a line, and the outcome does not depend on how the bytes were cut.
+/// A line is validated only once its LF has arrived. So a head is parsed at most once per line, and the result does not
+/// depend on how the bytes were split across reads.
 package struct ParseProgress: Sendable {
     private var seen = 0
     private var hasStartLine = false
 
     package init() {}
 
-    /// Whether parsing can come to another result than before.
+    /// Returns whether parsing again could give a different result, because a new line is complete or a limit is
+    /// reached.
     mutating func isWorthwhile(_ bytes: RawSpan, _ limits: HeadLimits) -> Bool {
         guard seen > 0, bytes.byteCount < limits.bytes else { return true }
         guard hasStartLine || bytes.byteCount < limits.requestLineBytes else { return true }
@@ -17,7 +19,7 @@ package struct ParseProgress: Sendable {
         return false
     }
 
-    /// Records that the lines before `lineStart` are fine and the one there is not complete.
+    /// Records that the lines before `lineStart` are valid and that the line starting there is incomplete.
     mutating func stopped(atLine lineStart: Int, of byteCount: Int, hasStartLine: Bool) {
         seen = byteCount
         self.hasStartLine = hasStartLine
@@ -25,7 +27,7 @@ package struct ParseProgress: Sendable {
 }
 
 package enum HeadParse<Head: Sendable>: Sendable {
-    /// Call again with more bytes behind the same ones.
+    /// The head is not complete yet. Parse again when more bytes have been appended.
     case incomplete
     case complete(Head)
     case invalid(HTTPFault)

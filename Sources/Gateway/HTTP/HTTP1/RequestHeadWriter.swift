@@ -1,25 +1,28 @@
 import Posix
 
-/// What a forwarded request says about the hop it came over.
+/// The facts about the client's connection that go into the forwarding fields of a proxied request.
 package struct ForwardingContext: @unchecked Sendable {
     package enum Scheme: Sendable {
         case http, https
     }
 
-    /// On whose behalf the request was sent: the peer's, unless that is a trusted proxy.
+    /// The address of the original client. It equals `peer` unless the peer is a trusted proxy.
     package var client: IPAddress
-    /// Who sent it.
+    /// The remote address of the connection on which the request arrived.
     package var peer: IPAddress
     package var scheme: Scheme
-    /// Named as host for HTTP/1.0 requests that name none.
+    /// The backend's address, which is used as the Host of HTTP/1.0 requests that have none.
     package var backend: SocketAddress
-    /// What a trusted peer says of those before it in this field is kept; nil when the peer is not trusted.
+    /// The field in which the peer's list of earlier hops is trusted and preserved, or nil if the peer is not a trusted
+    /// proxy.
     package var trustedField: ForwardedField?
-    /// Of the client's verified certificate; empty without one. Valid for as long as the context is used.
+    /// The subject of the client's verified certificate, or empty if there is none. The bytes must stay valid while the
+    /// context is in use.
     package var certificateSubject: UnsafeRawBufferPointer
-    /// The peer is another node that wants a response for its cache. It has written the forwarding fields already.
+    /// True if the request is a cache fetch from another node, which has already written the forwarding fields.
     var isFromNode = false
-    /// The trusted proxies, if they use `Forwarded`. They decide which of its elements has the client's scheme.
+    /// The trusted proxy networks, if they use the Forwarded field. They determine which element of that field holds
+    /// the client's scheme.
     var forwardedProxies = UnsafeBufferPointer<IPNetwork>(start: nil, count: 0)
 
     package init(
@@ -35,14 +38,14 @@ package struct ForwardingContext: @unchecked Sendable {
     }
 }
 
-/// Writes the head of the request to the backend.
+/// Writes the request head that is sent to a backend.
 ///
-/// Fields of the hop and those that Connection names go first, ours are added afterwards: a client can not strip
-/// or forge what we say, nor imitate it by a name that backends read alike. Framing fields are made anew from the parsed
-/// framing, and the fields about the client are written by `ForwardedForFields`.
+/// Hop-by-hop fields and fields named in Connection are removed before the gateway's own fields are added. So a client
+/// cannot strip or forge the gateway's fields, or spoof them with a name that backends treat as equal. Framing fields
+/// are regenerated from the parsed framing, and `ForwardingFieldsWriter` writes the fields that describe the client.
 package enum RequestHeadWriter {
-    /// Returns the number of bytes written to `buffer`, nil if they do not fit. `source` is the message that was
-    /// parsed into `head` and `fields`; it must not overlap `buffer`.
+    /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
+    /// parsed into `head` and `fields`, and must not overlap `buffer`.
     package static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable,
         context: ForwardingContext, trace: RequestTrace = .none, edits: RequestEdits = RequestEdits(),
@@ -67,7 +70,7 @@ package enum RequestHeadWriter {
         return output.count
     }
 
-    /// Whether a field of the client is copied as it is.
+    /// Returns whether a field of the client's request is copied to the backend unchanged.
     @inline(__always)
     static func forwards(
         _ field: HeaderField, of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
@@ -115,7 +118,7 @@ package enum RequestHeadWriter {
         output.write(" HTTP/1.1\r\n")
     }
 
-    /// Writes the Host field unless the one that came is copied as it is.
+    /// Writes a new Host field, unless the client's Host field is forwarded unchanged.
     @inline(__always)
     private static func writeHost(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ edits: RequestEdits,
@@ -133,7 +136,8 @@ package enum RequestHeadWriter {
         output.write("\r\n")
     }
 
-    /// Framing and what concerns the connection to the backend, which is persistent by default.
+    /// Writes Max-Forwards, the hop-by-hop and framing fields, and the empty line that ends the head. The backend
+    /// connection is persistent by default.
     private static func writeHop(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadOutput
@@ -150,7 +154,7 @@ package enum RequestHeadWriter {
         case (false, false): break
         }
         if head.traits.wantsUpgrade { HopFields.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
-        // Some backends send trailers only to those who say this.
+        // Some backends send trailers only if the request has `TE: trailers`.
         if head.takesTrailers { output.write("TE: trailers\r\n") }
         HopFields.writeFraming(head.traits.framing, to: &output)
         output.write("\r\n")

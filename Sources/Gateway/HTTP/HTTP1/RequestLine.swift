@@ -1,11 +1,11 @@
-/// The request line, RFC 9112 section 3: exactly one space between its three parts.
+/// A parsed request line (RFC 9112 section 3). Exactly one space must separate its three parts.
 struct RequestLine {
     var method: HTTPMethod
     var methodName: ByteSlice
     var target: RequestTarget
     var version: HTTPVersion
 
-    /// Reads the line at `position` and moves behind it.
+    /// Parses the request line at `position` and advances past it.
     @inline(__always)
     static func parse(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) -> RequestLine {
         let methodEnd = Scan.tokenEnd(bytes, from: position)
@@ -35,7 +35,7 @@ struct RequestLine {
         }
     }
 
-    /// Finds a standard method in any case of letters.
+    /// Identifies a standard method, ignoring case.
     @inline(__always)
     private static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> HTTPMethod {
         switch name.count {
@@ -58,7 +58,8 @@ struct RequestLine {
         }
     }
 
-    /// Methods are case-sensitive (RFC 9110 section 9.1), but some backends run `delete` as DELETE.
+    /// Methods are case-sensitive (RFC 9110 section 9.1), but some backends treat `delete` as DELETE, so standard
+    /// methods must be uppercase.
     @inline(__always)
     private static func isUppercase(_ bytes: RawSpan, _ letters: ByteSlice) -> Bool {
         for index in letters.range where Scan.byte(bytes, index) & 0x20 != 0 { return false }
@@ -66,11 +67,11 @@ struct RequestLine {
     }
 }
 
-/// `HTTP/1.x`, RFC 9112 section 2.3.
+/// Parses the `HTTP/1.x` version in a start line (RFC 9112 section 2.3).
 enum ProtocolVersion {
     static let byteCount = 8
 
-    /// Reads the version at `index`; it takes `byteCount` bytes.
+    /// Parses the HTTP version at `index`, which is always `byteCount` bytes long.
     @inline(__always)
     static func parse(_ bytes: RawSpan, at index: Int) throws(ParseStop) -> HTTPVersion {
         guard index &+ byteCount <= bytes.byteCount else {

@@ -1,11 +1,10 @@
-/// Parses request heads, RFC 9112 sections 2 to 6, as strictly as a gateway has to: what two recipients could
-/// understand in two ways is refused.
+/// Parses request heads (RFC 9112 sections 2 to 6) with the strictness that a gateway needs: anything that two
+/// recipients could interpret differently is rejected.
 package enum RequestParser {
-    /// Parses the head at the start of `message`, whose bytes may change: dot segments are resolved in place.
+    /// Parses the head at the start of `message`. The bytes may be modified, because dot segments are removed in place.
     ///
-    /// On `complete` the first `fieldCount` entries of `fields` and all slices of the head refer to `message`,
-    /// and what lies behind `byteCount` bytes is the body or the next request. `progress` belongs to this one
-    /// head; a new one starts with a new value.
+    /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`, and the
+    /// bytes after `byteCount` are the body or the next request. Use a fresh `progress` value for each head.
     package static func parse(
         _ message: UnsafeMutableRawBufferPointer, fields: borrowing FieldTable, progress: inout ParseProgress,
         limits: HeadLimits = .standard
@@ -28,16 +27,13 @@ package enum RequestParser {
     }
 }
 
-/// A head while it is being parsed.
 private struct RequestHeadState {
-    /// Where the line begins that is being parsed.
     private var lineStart = 0
     private var hasStartLine = false
     private var head = RequestHead()
     private var target = RequestTarget()
     private var framing = FramingFields()
     private var connection = ConnectionOptions()
-    /// Of the Host field.
     private var host: Authority?
     private var expectsContinue = false
     private var upgrades = 0
@@ -45,7 +41,7 @@ private struct RequestHeadState {
 
     @inline(__always)
     mutating func parseStartLine(_ bytes: RawSpan, _ limits: HeadLimits) throws(ParseStop) {
-        // RFC 9112 section 2.2: some clients send an empty line behind a body.
+        // Skip empty lines, which some clients send after a request body (RFC 9112 section 2.2).
         while try Scan.required(bytes, lineStart) == .carriageReturn {
             lineStart = try FieldLine.endOfLine(bytes, at: lineStart)
         }
@@ -110,7 +106,7 @@ private struct RequestHeadState {
         }
     }
 
-    /// A greater number than fits is as good as the greatest.
+    /// Parses the Max-Forwards value. A number that is too large saturates at the maximum.
     private mutating func takeMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
         guard head.maxForwards == nil, !value.isEmpty else { throw .fault(.invalidMaxForwards) }
         var number: UInt32 = 0
@@ -132,7 +128,8 @@ private struct RequestHeadState {
         return false
     }
 
-    /// A tunnel of cleartext HTTP/2 would carry requests past every rule of the gateway.
+    /// Returns whether an Upgrade value asks for HTTP/2. Such upgrades are not forwarded, because an h2c tunnel would
+    /// carry requests past all rules of the gateway.
     private func namesHTTP2(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
         var position = value.start
         while let element = ListElements.next(bytes, at: &position, to: value.end) {
@@ -142,7 +139,7 @@ private struct RequestHeadState {
         return false
     }
 
-    /// Checks what needs the whole head, and puts the results together.
+    /// Runs the checks that need the complete head and assembles the result.
     @inline(__always)
     mutating func finish(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
@@ -182,14 +179,15 @@ private struct RequestHeadState {
         head.host = normal.host
     }
 
-    /// The path `/` of asterisk-form is borrowed from the `HTTP/1.1` two bytes behind it.
+    /// Sets the head's path and normalizes it if necessary. For the asterisk-form, the path `/` borrows the slash of
+    /// the `HTTP/1.1` that follows.
     private mutating func takePath(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
     ) throws(ParseStop) {
         if target.isAsterisk {
             head.path = ByteSlice(offset: head.methodName.end + "* HTTP/".utf8.count, count: 1)
         } else if target.needsNormalizing {
-            // Other bytes can hide a slash or a dot from all but lenient decoders.
+            // Invalid UTF-8, such as an overlong encoding, could hide a slash or a dot that only lenient decoders see.
             guard !target.hasHighBytes || Scan.isUTF8(window, target.path) else { throw .fault(.invalidTarget) }
             (head.path, head.normalPathBytes) = try PathNormalizer.normalize(
                 window, target.path, into: fields.normalPath)
@@ -198,7 +196,8 @@ private struct RequestHeadState {
         }
     }
 
-    /// Decides whether the line that stopped the parser is complete, and which limit it broke if any.
+    /// Turns a parser error into a result. An error counts only once its line is complete or a size limit is exceeded;
+    /// until then the head is incomplete.
     mutating func stopped(
         by stop: ParseStop, _ bytes: RawSpan, _ progress: inout ParseProgress, _ limits: HeadLimits
     ) -> HeadParse<RequestHead> {

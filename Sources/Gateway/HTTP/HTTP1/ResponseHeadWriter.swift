@@ -1,12 +1,11 @@
-/// How a response goes to the client; the exchange knows.
 package struct ReplySettings: @unchecked Sendable {
     package var framing: BodyFraming
     package var announcesClose: Bool
-    /// The version of the request: HTTP/1.0 clients have to be told that the connection stays.
+    /// The HTTP version of the request. HTTP/1.0 clients need an explicit `Connection: keep-alive`.
     package var clientVersion: HTTPVersion
-    /// For responses that have no Date, RFC 9110 section 6.6.1.
+    /// The date to add to a response that has no Date field (RFC 9110 section 6.6.1).
     package var date: HTTPDate
-    /// Of final responses.
+    /// Field lines that are added to final responses, but not to interim ones.
     package var edits: HeadEdits
 
     package init(
@@ -21,11 +20,11 @@ package struct ReplySettings: @unchecked Sendable {
     }
 }
 
-/// Writes the head of a response to the client. As in `RequestHeadWriter` fields of the hop and those that
-/// Connection names are left out before ours are added, and framing fields are made anew.
+/// Writes the response head that is sent to the client. Hop-by-hop fields and fields named in Connection are removed
+/// before the gateway's own fields are added, and framing fields are regenerated.
 package enum ResponseHeadWriter {
-    /// Returns the number of bytes written to `buffer`, nil if they do not fit. `source` is the message that was
-    /// parsed into `head` and `fields`; it must not overlap `buffer`.
+    /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
+    /// parsed into `head` and `fields`, and must not overlap `buffer`.
     package static func write(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, settings: ReplySettings,
         into buffer: UnsafeMutableRawBufferPointer
@@ -71,7 +70,8 @@ package enum ResponseHeadWriter {
         }
     }
 
-    /// What folded the value, or has no place in one, becomes a space (RFC 9112 section 5.2, RFC 9110 section 5.5).
+    /// Writes a field of a repaired response, replacing line folding and control characters in its value with spaces
+    /// (RFC 9112 section 5.2, RFC 9110 section 5.5).
     private static func writeAnew(
         _ field: HeaderField, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
     ) {
@@ -94,7 +94,8 @@ package enum ResponseHeadWriter {
         output.write("\r\n")
     }
 
-    /// Only 101 and 426 speak of upgrades to the client, RFC 9110 section 7.8.
+    /// Writes the Connection field. The Upgrade field is forwarded only in 101 and 426 responses (RFC 9110 section
+    /// 7.8).
     @inline(__always)
     private static func writeConnection(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
@@ -113,8 +114,8 @@ package enum ResponseHeadWriter {
         }
     }
 
-    /// A response without a body may still state the length that its body would have (HEAD, 304), but neither a
-    /// 1xx nor a 204 may, RFC 9110 section 8.6.
+    /// Writes the framing field. A response without a body (HEAD, 304) may still carry Content-Length, but a 1xx or 204
+    /// response must not (RFC 9110 section 8.6).
     @inline(__always)
     private static func writeFraming(_ head: ResponseHead, _ settings: ReplySettings, _ output: inout HeadOutput) {
         guard settings.framing == .none else { return HopFields.writeFraming(settings.framing, to: &output) }

@@ -1,22 +1,23 @@
-/// Parses a response head that has a fault, as most clients would: backends are the operator's own, and their answers
-/// are to arrive. Its lines go on as they should have been, and its connection serves no other request.
+/// Parses a malformed response head as leniently as most clients would, because backends belong to the operator and
+/// their responses should get through. The head is forwarded in corrected form, and the backend connection is not
+/// reused.
 ///
-/// Line ends, white space, names and values that no recipient could use, folded values, lengths and codings that are said
-/// twice: all that is mended. Refused is what two recipients could read in two ways: two lengths, a line without a colon,
-/// a coding that nobody undoes.
+/// The parser repairs bad line endings and whitespace, unusable field names and values, folded values, and repeated
+/// lengths and codings. It rejects anything that two recipients could interpret differently: conflicting lengths, a
+/// line without a colon, or an unsupported transfer coding.
 struct ResponseMender {
     private var position = 0
     private var head = ResponseHead()
     private var framing = StatedFraming()
     private var connection = ConnectionOptions()
-    /// What a line that begins with white space goes on with.
+    /// Whether the previous field line was kept or dropped. A folded line continues that field.
     private var previous = PreviousLine.none
 
     private enum PreviousLine {
         case none, kept, dropped
     }
 
-    /// `bytes` has a whole line with a fault.
+    /// Parses a response head again after the strict parser has rejected one of its complete lines.
     static func parse(
         _ bytes: RawSpan, to method: HTTPMethod, fields: borrowing FieldTable, _ limits: HeadLimits,
         _ progress: inout ParseProgress
@@ -34,8 +35,8 @@ struct ResponseMender {
         }
     }
 
-    /// The next line without its end, which may be a bare LF (RFC 9112 section 2.2). A CR elsewhere ends a line for some,
-    /// and a NUL ends a text.
+    /// Returns the next line without its terminator, which may be a bare LF (RFC 9112 section 2.2). A bare CR or a NUL
+    /// is rejected, because some recipients treat these as the end of a line or a string.
     private mutating func nextLine(_ bytes: RawSpan) throws(ParseStop) -> ByteSlice {
         guard let lineFeed = Scan.lineFeed(bytes, from: position, to: bytes.byteCount) else { throw .incomplete }
         let hasReturn = lineFeed > position && Scan.byte(bytes, lineFeed &- 1) == .carriageReturn
@@ -49,7 +50,7 @@ struct ResponseMender {
         return line
     }
 
-    /// Any white space may separate its parts, RFC 9112 section 4.
+    /// Parses the status line, allowing any amount of whitespace between its parts (RFC 9112 section 4).
     private mutating func parseStatusLine(_ bytes: RawSpan) throws(ParseStop) {
         let line = try nextLine(bytes)
         head.traits.version = try ProtocolVersion.parse(bytes, at: 0)
@@ -67,7 +68,7 @@ struct ResponseMender {
         guard end == line.end || Scan.byte(bytes, end).isWhitespace else { throw .fault(.invalidStatusLine) }
         head.traits.status = status
         let reason = Scan.skipWhitespace(bytes, from: end, to: line.end)
-        // Nobody acts on the reason: one that can not go on is left out.
+        // Recipients ignore the reason phrase, so an invalid one is simply dropped.
         if Scan.valueEnd(bytes, from: reason) >= line.end { head.reason = ByteSlice(from: reason, to: line.end) }
     }
 
@@ -92,7 +93,8 @@ struct ResponseMender {
         head.byteCount = position
     }
 
-    /// Nil for a field that is left out: no recipient could ask for its name.
+    /// Parses one field line. Returns nil to drop a field whose name is not a token, since no recipient could look it
+    /// up.
     private func field(_ bytes: RawSpan, _ line: ByteSlice) throws(ParseStop) -> HeaderField? {
         guard let colon = line.range.first(where: { Scan.byte(bytes, $0) == .colon }) else {
             throw .fault(.missingColon)
@@ -111,8 +113,8 @@ struct ResponseMender {
         return HeaderField(name: name, value: value, known: known)
     }
 
-    /// Adds the line to the value before it, RFC 9112 section 5.2. Some take it for a line of its own, which must not
-    /// matter.
+    /// Appends a folded line to the previous field's value (RFC 9112 section 5.2). Some recipients treat a folded line
+    /// as a separate field, so it is rejected wherever that difference would matter.
     private func unfold(_ line: ByteSlice, _ bytes: RawSpan, _ fields: borrowing FieldTable) throws(ParseStop) {
         let start = Scan.skipWhitespace(bytes, from: line.start, to: line.end)
         let text = ByteSlice(from: start, to: Scan.trimWhitespace(bytes, from: start, to: line.end))
@@ -131,7 +133,7 @@ struct ResponseMender {
         case .connection:
             var position = field.value.start
             while let element = ListElements.next(bytes, at: &position, to: field.value.end) {
-                // What is no token names nothing.
+                // An element that is not a token cannot name a field, so ignore it.
                 try? connection.add(bytes, element)
             }
         case .contentLength: framing.addLengths(bytes, field.value)
@@ -149,7 +151,7 @@ struct ResponseMender {
             let isChunked = try framing.isChunked(version: head.traits.version)
             head.setFraming(answering: method, isChunked: isChunked, length: isChunked ? nil : framing.length)
         } else {
-            // Nothing is framed by these fields.
+            // The response has no body, so errors in its framing fields do not matter.
             head.setFraming(answering: method, isChunked: false, length: framing.lengthOfOtherAnswers)
         }
         head.connectionNamesFields = connection.namesFields
@@ -159,14 +161,14 @@ struct ResponseMender {
     }
 }
 
-/// What the Content-Length and Transfer-Encoding fields of one response say together.
 private struct StatedFraming {
     private(set) var length: UInt64?
     private var endsInChunked = false
     private var hasOtherCoding = false
     private var fault: HTTPFault?
 
-    /// Some servers list the same length several times, RFC 9110 section 8.6.
+    /// Parses a Content-Length value, which some servers send as a list that repeats the same length (RFC 9110 section
+    /// 8.6).
     mutating func addLengths(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
         if value.isEmpty { fault = fault ?? .invalidContentLength }
@@ -182,7 +184,8 @@ private struct StatedFraming {
         }
     }
 
-    /// `identity` is no coding, and chunked is undone once, however often it is named.
+    /// Parses a Transfer-Encoding value. `identity` is ignored, and `chunked` is decoded once however often it is
+    /// listed.
     mutating func addCodings(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
         if value.isEmpty { fault = fault ?? .invalidTransferEncoding }
@@ -199,7 +202,8 @@ private struct StatedFraming {
         }
     }
 
-    /// A length beside chunked is overridden, RFC 9112 section 6.3. In HTTP/1.0 some decode chunks and some do not.
+    /// Returns whether the body is chunked, which overrides any Content-Length (RFC 9112 section 6.3). Chunked HTTP/1.0
+    /// is rejected, because only some recipients decode it.
     func isChunked(version: HTTPVersion) throws(ParseStop) -> Bool {
         if let fault { throw .fault(fault) }
         guard endsInChunked || hasOtherCoding else { return false }
@@ -208,15 +212,17 @@ private struct StatedFraming {
         return true
     }
 
-    /// Of a response without a body: what the answer to a GET would state, if that is clear.
+    /// The Content-Length to forward on a response without a body, such as one to HEAD, or nil if the length is missing
+    /// or ambiguous.
     var lengthOfOtherAnswers: UInt64? { fault == nil && !endsInChunked && !hasOtherCoding ? length : nil }
 
-    /// Whether somebody could read a framing field where the text has a character too many.
+    /// Returns whether a recipient that ignores stray characters could read `text` as Content-Length or
+    /// Transfer-Encoding.
     static func resembles(_ bytes: RawSpan, _ text: ByteSlice) -> Bool {
         begins(bytes, text, with: "contentlength") || begins(bytes, text, with: "transferencoding")
     }
 
-    /// Only letters and digits count.
+    /// Returns whether `text` starts with `name`, ignoring case and all characters other than letters and digits.
     private static func begins(_ bytes: RawSpan, _ text: ByteSlice, with name: StaticString) -> Bool {
         var matched = 0
         for index in text.range where matched < name.utf8CodeUnitCount {

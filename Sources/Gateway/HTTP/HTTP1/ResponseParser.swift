@@ -1,10 +1,10 @@
-/// Parses response heads, RFC 9112 sections 4 to 6. What is not as it should be is mended where it has one meaning; a
-/// response that two recipients could read in two ways is refused, and its connection must be discarded.
+/// Parses response heads (RFC 9112 sections 4 to 6). A malformed head is repaired if it is unambiguous. A head that two
+/// recipients could interpret differently is rejected, and its connection must be discarded.
 package enum ResponseParser {
-    /// Parses the head at the start of `message`, the response to a request of `method`.
+    /// Parses the head at the start of `message`, which is the response to a request with `method`.
     ///
-    /// On `complete` the first `fieldCount` entries of `fields` and all slices of the head refer to `message`.
-    /// `progress` belongs to this one head; a new one starts with a new value.
+    /// On `complete`, the first `fieldCount` entries of `fields` and all slices of the head refer to `message`. Use a
+    /// fresh `progress` value for each head.
     package static func parse(
         _ message: UnsafeRawBufferPointer, to method: HTTPMethod, fields: borrowing FieldTable,
         progress: inout ParseProgress, limits: HeadLimits = .standard
@@ -26,7 +26,8 @@ package enum ResponseParser {
 }
 
 extension ResponseHead {
-    /// The framing of RFC 9112 section 6.3. A response without a body may still state the length that it would have.
+    /// Determines the body framing (RFC 9112 section 6.3). The declared length is recorded even if the response has no
+    /// body.
     mutating func setFraming(answering method: HTTPMethod, isChunked: Bool, length: UInt64?) {
         contentLength = length
         if !traits.mayHaveBody(answering: method) {
@@ -48,15 +49,14 @@ extension ResponseTraits {
     }
 }
 
-/// A head while it is being parsed.
 private struct ResponseHeadState {
-    /// Where the line begins that is being parsed.
     private var lineStart = 0
     private var head = ResponseHead()
     private var framing = FramingFields()
     private var connection = ConnectionOptions()
 
-    /// `HTTP/1.x code reason`. The space in front of an empty reason may be missing, as many servers have it.
+    /// Parses `HTTP/1.x code reason`. The space before an empty reason phrase is optional, because many servers omit
+    /// it.
     @inline(__always)
     mutating func parseStatusLine(_ bytes: RawSpan) throws(ParseStop) {
         head.traits.version = try ProtocolVersion.parse(bytes, at: 0)
@@ -113,7 +113,8 @@ private struct ResponseHeadState {
         return head
     }
 
-    /// Decides whether the line that stopped the parser is complete.
+    /// Turns a parser error into a result. An error counts only once its line is complete or the size limit is
+    /// exceeded; until then the head is incomplete.
     func stopped(
         by stop: ParseStop, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout ParseProgress
     ) -> HeadParse<ResponseHead> {

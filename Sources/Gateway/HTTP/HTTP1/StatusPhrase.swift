@@ -1,4 +1,4 @@
-/// The reason phrases of RFC 9110 section 15 and RFC 6585, for the statuses that the gateway gives.
+/// The reason phrases (RFC 9110 section 15, RFC 6585) for the status codes of local responses.
 enum StatusPhrase {
     static func of(_ status: UInt16) -> StaticString {
         switch status {

@@ -1,19 +1,19 @@
-/// The fields behind the last chunk of a body, RFC 9112 section 7.1.2.
+/// The trailer fields after the last chunk of a body (RFC 9112 section 7.1.2).
 ///
-/// They go on, but for those that a recipient must have in the head: whoever merges the two would otherwise be told
-/// another length, host or identity than the gateway saw (RFC 9110 section 6.5.1).
+/// Trailer fields are forwarded, except for those that belong in the head. A recipient that merges trailers into the
+/// head would otherwise see a different length, host or identity than the gateway did (RFC 9110 section 6.5.1).
 struct TrailerSection {
-    /// The greatest section that is taken.
     static let maximumBytes = 8 * 1024
 
-    /// Behind the empty line.
+    /// The offset just after the empty line that ends the trailer section.
     private(set) var end: Int
-    /// The whole lines that go on.
+    /// The location of the complete trailer lines that are forwarded.
     private(set) var kept: Range<Int>
-    /// A part of it could not be read, and was left out.
+    /// True if a malformed part of the trailer section was dropped.
     private(set) var isMended = false
 
-    /// Takes the section that begins at `start`, and moves what goes on to the front of it. Nil while it is not whole.
+    /// Parses the trailer section at `start` and moves the lines to forward to its front. Returns nil while the section
+    /// is incomplete.
     static func take(
         _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodySender
     ) throws(HTTPFault) -> TrailerSection? {
@@ -41,7 +41,8 @@ struct TrailerSection {
         return section
     }
 
-    /// Only of a whole section: the bytes of another one come again, and have to be what they were.
+    /// Moves the trailer lines to forward to the front of `bytes`. The section must be complete, because the bytes of
+    /// an incomplete one are parsed again and must stay unchanged.
     private mutating func keepLines(before end: Int, in bytes: UnsafeMutableRawBufferPointer) {
         var line = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
@@ -71,7 +72,7 @@ struct TrailerSection {
         return nil
     }
 
-    /// Whether a Trailer field names only what then comes.
+    /// Returns whether a Trailer field announces only fields that would actually be forwarded in the trailer section.
     static func mayAnnounce(_ list: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         var position = list.start
         while let name = ListElements.next(source.bytes, at: &position, to: list.end) {
@@ -80,7 +81,8 @@ struct TrailerSection {
         return true
     }
 
-    /// Some recipients take `_` and other characters for a hyphen, so only letters and digits tell names apart.
+    /// Returns whether a field may be forwarded in a trailer section. All punctuation in the name counts as a hyphen,
+    /// because some recipients treat `_` and other characters that way.
     private static func mayFollowBody(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let known = KnownField.ofName(source.bytes, name)
         guard known == .unknown || known == .date else { return false }
@@ -99,7 +101,7 @@ struct TrailerSection {
         return true
     }
 
-    /// Beside the fields that the gateway acts on.
+    /// Names that are dropped from trailer sections, in addition to the fields that `KnownField` covers.
     private static let wholeNames: [StaticString] = [
         "via", "location", "range", "cache-control", "vary", "authorization", "cookie", "set-cookie", "x-request-id",
         "www-authenticate",

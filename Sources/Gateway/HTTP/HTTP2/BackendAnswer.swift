@@ -1,13 +1,13 @@
-/// What is known of the answer on a stream to a backend while its heads come.
+/// The state for translating a backend's HTTP/2 response heads to HTTP/1.1 while their fields arrive.
 struct BackendAnswer {
     private(set) var status: UInt16 = 0
-    /// As the backend states it.
     private var length: UInt64?
     private var isCall = false
-    /// The final head is complete. Later fields are trailers.
+    /// True once the final response head is complete. Any later fields are trailers.
     private(set) var isBegun = false
 
-    /// Whether a field goes on as it is. The length of a body comes last, for it may have no place.
+    /// Inspects a response field and returns whether to copy it unchanged. `:status` and Content-Length are not copied,
+    /// because the status becomes the status line and the framing is chosen when the head ends.
     @inline(__always)
     mutating func take(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch name.count {
@@ -24,9 +24,10 @@ struct BackendAnswer {
         return true
     }
 
-    /// Ends a head, and says how HTTP/1.1 finds the end of its body (RFC 9112 section 6.3). The status of a call is a trailer field,
-    /// for which a body of a stated length has no place.
-    /// - Parameter isEnd: nothing follows the head.
+    /// Ends a response head and returns its HTTP/1.1 body framing (RFC 9112 section 6.3). A gRPC response with a body
+    /// is always chunked, because its status is a trailer field and a fixed-length body cannot have trailers.
+    ///
+    /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
     mutating func endHead(isEnd: Bool, toHead isHead: Bool) -> BodyFraming {
         guard status >= 200 else {
             self = BackendAnswer()

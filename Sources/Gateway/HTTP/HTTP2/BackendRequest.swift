@@ -1,13 +1,14 @@
 import Glibc
 
-/// The head of a request as a worker writes it for HTTP/1.1, taken apart for HTTP/2 (RFC 9113 section 8.3.1): fields of the connection
-/// stay behind, but for `TE: trailers`, without which some servers of gRPC answer nothing.
+/// Translates the HTTP/1.1 request head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.1).
+/// Connection-specific fields are dropped, except for `TE: trailers`, without which some gRPC servers do not respond.
 struct BackendRequest {
     private(set) var body = ReplyBody.complete
     private(set) var byteCount = 0
     private(set) var isHead = false
 
-    /// Fills `fields`. Nil for what is no whole head.
+    /// Translates the HTTP/1.1 request head in `bytes` into `fields`. Returns nil if `bytes` does not start with a
+    /// request line.
     init?(_ bytes: UnsafeRawBufferPointer, isSecure: Bool, into fields: inout FieldVector) {
         guard let base = bytes.baseAddress, let lineFeed = memchr(base, 0x0a, bytes.count) else { return nil }
         let end = UnsafeRawPointer(lineFeed) - base
@@ -20,7 +21,8 @@ struct BackendRequest {
         fields.add(":method", method)
         fields.add(":scheme", isSecure ? "https" : "http")
         fields.add(":path", UnsafeRawBufferPointer(rebasing: bytes[methodEnd + 1..<targetEnd]))
-        // Its value comes with the Host field, wherever that stands.
+        // Add `:authority` as a placeholder. Its value is filled in from the Host field, which can be anywhere in the
+        // head.
         let authority = fields.count
         fields.add(":authority", UnsafeRawBufferPointer.empty)
         var lines = FieldLines(bytes, from: end + 1)

@@ -1,8 +1,9 @@
-/// What a client of HTTP/2 sends first, RFC 9113 section 3.4. As a request of HTTP/1.1 it is none that anybody serves.
+/// The connection preface that an HTTP/2 client sends first (RFC 9113 section 3.4). No server accepts it as an HTTP/1.1
+/// request.
 package enum ConnectionPreface {
     package enum Match: Sendable {
         case whole
-        /// So far.
+        /// The bytes so far are a prefix of the preface, and more are needed to decide.
         case beginning
         case none
     }

@@ -1,9 +1,9 @@
 import Glibc
 
-/// The field lines of a head that the gateway wrote itself: they are as they should be, and only have to be taken apart.
+/// Splits the field lines of an HTTP/1.1 head that the gateway wrote itself. The lines are known to be well-formed and
+/// are not validated.
 struct FieldLines {
     private let bytes: UnsafeRawBufferPointer
-    /// Of the next line.
     private(set) var position: Int
 
     init(_ bytes: UnsafeRawBufferPointer, from position: Int) {
@@ -11,7 +11,7 @@ struct FieldLines {
         self.position = position
     }
 
-    /// The next field; nil behind the empty line, or where there is no line.
+    /// Returns the next field, or nil after consuming the empty line or at the end of the input.
     @inline(__always)
     mutating func next() -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? {
         guard let end = lineEnd(from: position) else { return nil }

@@ -1,4 +1,4 @@
-/// The fields of one message on their way into HTTP/2. Names and values stay where they are.
+/// The fields of one message, collected for HPACK encoding. Names and values are referenced, not copied.
 package struct FieldVector {
     struct Field {
         var name: UnsafeRawBufferPointer
@@ -16,7 +16,6 @@ package struct FieldVector {
     @inline(__always)
     subscript(index: Int) -> Field { storage[index] }
 
-    /// For the fields compressed, at most.
     package var roomForHead: Int { textBytes + (count + 1) * FieldEncoder.overhead }
 
     @inline(__always)
@@ -39,7 +38,6 @@ package struct FieldVector {
         add(name, UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount))
     }
 
-    /// Of a field that was added before.
     mutating func setValue(_ value: UnsafeRawBufferPointer, at index: Int) {
         precondition(index < count, "the field was added before")
         textBytes += value.count - storage[index].value.count

@@ -1,21 +1,22 @@
 import Posix
 
-/// What a client can send without end at little cost to itself, and at some to the gateway (RFC 9113 section 10.5).
+/// A kind of HTTP/2 traffic that is cheap for a client to send but costs the gateway work, and so can be used for
+/// denial of service (RFC 9113 section 10.5).
 package enum FloodKind: Int, CaseIterable, Sendable {
-    /// Requests that are taken back.
+    /// Requests that the client cancels with RST_STREAM.
     case resets
-    /// Heads in more pieces than they need.
+    /// Header blocks that are split into more CONTINUATION frames than necessary.
     case continuations
     case settings
     case pings
-    /// Frames that carry nothing.
+    /// DATA frames with no payload that do not end their stream.
     case emptyFrames
-    /// Windows that let through a few bytes at a time.
+    /// Flow-control windows that are opened by only a few bytes at a time.
     case windows
-    /// Requests and frames that break the rules.
+    /// Requests and frames that violate the protocol.
     case malformed
 
-    /// As it is called in logs and metrics.
+    /// The label for this kind of flood in logs and metrics.
     package var name: String {
         switch self {
         case .resets: "resets"
@@ -28,7 +29,7 @@ package enum FloodKind: Int, CaseIterable, Sendable {
         }
     }
 
-    /// Of what there was too much.
+    /// A phrase that completes "too many …" in a log message.
     package var explanation: String {
         switch self {
         case .resets: "cancelled requests"
@@ -41,8 +42,8 @@ package enum FloodKind: Int, CaseIterable, Sendable {
         }
     }
 
-    /// So many at once, and so many a second from then on. Clients that cancel what they no longer need, or measure the path by
-    /// pings while they receive, stay far below.
+    /// The allowed burst and the sustained rate per second. Legitimate clients that cancel unneeded requests, or that
+    /// ping to measure the path while they receive, stay far below these limits.
     fileprivate var allowance: (burst: Int32, perSecond: Int32) {
         switch self {
         case .resets: (2000, 500)
@@ -56,14 +57,14 @@ package enum FloodKind: Int, CaseIterable, Sendable {
     }
 }
 
-/// Counts what one client sends of each kind, as a bucket that empties by the second.
+/// Detects HTTP/2 floods on one client connection, with one leaky bucket for each `FloodKind`.
 package struct FloodGuard {
     private var levels = InlineArray<7, Int32>(repeating: 0)
     private var emptiedAt = Instant.zero
 
     package init() {}
 
-    /// Counts one; false when it is one too many.
+    /// Counts one event of the given kind. Returns false if the client has exceeded the limit.
     package mutating func note(_ kind: FloodKind, at now: Instant) -> Bool {
         let passed = (now - emptiedAt).count / 1_000_000_000
         if passed > 0 { empty(by: Int32(min(passed, 10_000)), at: now) }
@@ -71,7 +72,7 @@ package struct FloodGuard {
         return levels[kind.rawValue] <= kind.allowance.burst
     }
 
-    /// The more frequent of the two kinds of frames that need an answer.
+    /// The more frequent of the two frame types that require an ACK, SETTINGS and PING.
     package var mostAsked: FloodKind {
         levels[FloodKind.settings.rawValue] > levels[FloodKind.pings.rawValue] ? .settings : .pings
     }

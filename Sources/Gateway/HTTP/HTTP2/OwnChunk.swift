@@ -1,11 +1,11 @@
-/// A chunk as the gateway writes it itself: whole, and without extensions.
+/// One chunk of a chunked body that the gateway wrote itself, and which is therefore complete and has no extensions.
 struct OwnChunk {
-    /// Its data, or the fields behind the last one.
+    /// The location of the chunk's data or, for the last chunk, of the trailer fields.
     let content: Range<Int>
     let byteCount: Int
     let isLast: Bool
 
-    /// Reads the chunk that `bytes` begin with; nil for what is none.
+    /// Parses the chunk at the start of `bytes`. Returns nil if there is no complete chunk.
     init?(_ bytes: UnsafeRawBufferPointer) {
         var (size, position) = (0, 0)
         while position < min(bytes.count, ChunkFraming.maximumSizeBytes), let digit = bytes[position].hexadecimalValue {

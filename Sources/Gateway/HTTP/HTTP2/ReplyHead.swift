@@ -1,19 +1,18 @@
 import Glibc
 
-/// How the rest of a response goes on that a worker writes for HTTP/1.1.
+/// The part of an HTTP/1.1 message that a worker will write next on an HTTP/2 stream.
 enum ReplyBody {
-    /// A final head is still to come.
+    /// The request head or the final response head has not been written yet.
     case unbegun
     case counted(UInt64)
     case chunked
-    /// Bytes as they are, until this side ends it.
+    /// Bytes are passed through unframed until the worker ends the stream.
     case tunnel
-    /// Nothing follows.
     case complete
 }
 
-/// The head of a response as a worker writes it for HTTP/1.1, taken apart for HTTP/2 (RFC 9113 section 8.3.2): fields of the
-/// connection stay behind.
+/// Translates the HTTP/1.1 response head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.2).
+/// Connection-specific fields are dropped.
 struct ReplyHead {
     private(set) var status: UInt16 = 0
     private(set) var body = ReplyBody.complete
@@ -22,16 +21,17 @@ struct ReplyHead {
     private var isChunked = false
     private var accept = UnsafeRawBufferPointer.empty
 
-    /// Fills `fields`, whose first one is the status. Nil for what is no whole head.
+    /// Translates the HTTP/1.1 response head in `bytes` into `fields`, starting with `:status`. Returns nil if `bytes`
+    /// does not start with a status line.
     ///
     /// - Parameters:
-    ///   - form: of the request.
-    ///   - key: that a WebSocket's backend has to know.
+    ///   - traits: The traits of the request.
+    ///   - key: The key that the backend must have accepted if the request is for a WebSocket.
     init?(
         _ bytes: UnsafeRawBufferPointer, to form: StreamedRequest.Form, key: WebSocketKey?,
         into fields: inout FieldVector
     ) {
-        // HTTP/1.1 200 Reason
+        // The gateway wrote the status line itself as `HTTP/1.1 200 Reason`, so the code is at a fixed offset.
         guard bytes.count > 15, let lineFeed = memchr(bytes.baseAddress!, 0x0a, bytes.count) else { return nil }
         let code = UnsafeRawBufferPointer(rebasing: bytes[9..<12])
         status = code.reduce(0) { $0 * 10 + UInt16($1 &- 0x30) }
@@ -84,7 +84,8 @@ struct ReplyHead {
         }
     }
 
-    /// A success is what opens a tunnel in HTTP/2, so that no other answer of a backend may look like one.
+    /// Maps a valid WebSocket 101 response to 200. In HTTP/2 any 2xx status opens the tunnel, so other successful
+    /// responses from the backend become 502.
     private mutating func decideTunnel(_ key: WebSocketKey?, _ fields: inout FieldVector) {
         if status == 101, key?.isAccepted(by: accept) == true {
             (status, body) = (200, .tunnel)
@@ -98,7 +99,7 @@ struct ReplyHead {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Whether a field's name equals a lower-case word of the same length.
+    /// Returns whether this field name equals `lowercaseName`, ignoring case. The name must not be empty.
     @inline(__always)
     func isWord(_ word: StaticString) -> Bool {
         self[0] | 0x20 == word.utf8Start[0]

@@ -1,12 +1,13 @@
 import Glibc
 
-/// A request of HTTP/2 on its way to becoming one of HTTP/1.1 (RFC 9113 section 8.3): pseudo fields become request line and Host,
-/// the pieces of a cookie one field, a WebSocket (RFC 8441) an upgrade, and a body whose length is not stated is chunked.
+/// Translates an HTTP/2 request head to HTTP/1.1 (RFC 9113 section 8.3). Pseudo-header fields become the request line
+/// and Host, split cookies are joined, a WebSocket CONNECT (RFC 8441) becomes an upgrade, and a body of unknown length
+/// is chunked.
 ///
-/// The result is parsed like any other request. So both versions obey the same rules and limits.
-/// `HeadRules` has checked names and values before: no byte of them can end a line.
+/// The result is parsed like any other request, so both versions obey the same rules and limits. `HTTP2HeadValidator`
+/// has already checked the names and values, so they cannot contain line breaks.
 package struct StreamedRequest {
-    /// What follows the head, and how it is answered.
+    /// The properties of a stream's request that determine how its body and its response are framed.
     package struct Form: Equatable, Sendable {
         package var isChunked = false
         package var isTunnel = false
@@ -15,28 +16,29 @@ package struct StreamedRequest {
         package init() {}
     }
 
-    /// For what is added to the fields of the client.
+    /// Extra buffer space for the text that the translation adds to the client's fields.
     private static let margin = 1024
 
     package let headBytes: Int
     private let storage: UnsafeMutableRawBufferPointer
     private var text: HeadOutput
-    /// Pseudo fields until the request line is there, then the pieces of the cookie.
+    /// Holds the pseudo-header values until the request line is written, and the cookie values after that.
     private var aside: HeadOutput
     private var method = 0..<0
     private var path = 0..<0
     private var tunnel = 0..<0
     private var authority = 0..<0
     private var hasStart = false
-    /// Of request line and Host; 0 where they did not fit.
+    /// The length of the request line and the Host field, or 0 if they did not fit.
     private var startBytes = 0
     private var isTooLong = false
     private var hasLength = false
     package private(set) var form = Form()
-    /// Two recipients could understand it in two ways.
+    /// True if two recipients could interpret the request differently, so that it must be rejected.
     package private(set) var isAmbiguous = false
 
-    /// - Parameter headBytes: of the longest head that is taken; a longer one comes out too long.
+    /// Allocates the buffers for translating heads of up to `maxHeadBytes`. A larger head yields output that the
+    /// HTTP/1.1 parser rejects as too large.
     package init(headBytes: Int) {
         self.headBytes = headBytes
         storage = .allocate(byteCount: 2 * (headBytes + Self.margin), alignment: 64)
@@ -46,7 +48,7 @@ package struct StreamedRequest {
 
     package func deallocate() { storage.deallocate() }
 
-    /// As it is after `finish`; valid until the next `begin`.
+    /// The translated head. It is complete after `finish` and valid until the next `reset`.
     package var bytes: UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: storage[..<(isTooLong ? storage.count / 2 : text.end)])
     }
@@ -64,7 +66,7 @@ package struct StreamedRequest {
         form = Form()
     }
 
-    /// Takes one field. Pseudo fields come first.
+    /// Adds one field of the request head. Pseudo-header fields must come first.
     package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         if name.first == .colon { return keep(name, value) }
         if !hasStart { writeStart() }
@@ -82,7 +84,7 @@ package struct StreamedRequest {
         write(name, value)
     }
 
-    /// Takes a field of the trailer section, which is written without a start.
+    /// Adds one field of a trailer section, for which no request line is written.
     package mutating func addTrailer(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         write(name, value)
     }
@@ -116,7 +118,7 @@ package struct StreamedRequest {
         let isConnect = method.isExactly("CONNECT")
         form.isTunnel = isConnect && kept(tunnel).isExactly("websocket")
         form.isHead = method.isExactly("HEAD")
-        // An absolute target would name a second host.
+        // A target in absolute-form would name a second host.
         if !target.isEmpty, target.first != .slash, !target.isExactly("*") { isAmbiguous = true }
         if form.isTunnel { text.write("GET") } else { text.write(method) }
         text.write(.space)
@@ -134,7 +136,7 @@ package struct StreamedRequest {
         aside = HeadOutput(asideStorage)
     }
 
-    /// Says the same as `:authority`, or stands for it.
+    /// Handles a Host field, which must either match `:authority` or stand in for a missing one.
     private mutating func addHost(_ value: UnsafeRawBufferPointer) {
         if authority.isEmpty {
             text.write("host: ")
@@ -145,17 +147,18 @@ package struct StreamedRequest {
         if !named.isSame(as: value) { isAmbiguous = true }
     }
 
-    /// All fields are there: what kind of request it is.
+    /// Marks the end of the client's fields and returns the traits of the request.
     package mutating func endFields() -> Form {
         if !hasStart { writeStart() }
         return form
     }
 
-    /// Ends the head, after `endFields`. A head that did not fit comes out longer than `headBytes`, without an end.
+    /// Completes the head. Call `endFields` first. A head that did not fit comes out unterminated and longer than
+    /// `maxHeadBytes`.
     ///
     /// - Parameters:
-    ///   - isEnd: the request has no body.
-    ///   - key: for a WebSocket.
+    ///   - endsStream: True if the request has no body.
+    ///   - key: The Sec-WebSocket-Key to send for a WebSocket request.
     package mutating func finish(isEnd: Bool, key: WebSocketKey?) {
         if aside.end > 0 {
             text.write("cookie: ")
@@ -174,12 +177,13 @@ package struct StreamedRequest {
         if isTooLong || text.count == nil || aside.count == nil { leaveOpen() }
     }
 
-    /// The same of a trailer section.
+    /// Completes a trailer section. A section that did not fit comes out unterminated and too long.
     package mutating func finishTrailer() {
         if text.count == nil { leaveOpen() }
     }
 
-    /// What did not fit must not be missing from a head that looks whole.
+    /// Fills the buffer with one unterminated line, so that a head with missing fields is rejected as too large instead
+    /// of looking complete.
     private mutating func leaveOpen() {
         isTooLong = true
         let rest = storage[startBytes..<storage.count / 2]

@@ -1,11 +1,11 @@
 import COpenSSL
 
-/// By which a backend shows that it has understood the request for a WebSocket, RFC 6455 section 4.1. Clients of HTTP/2 send none
-/// (RFC 8441 section 5), so the gateway does.
+/// A Sec-WebSocket-Key, with which a backend proves that it understood a WebSocket handshake (RFC 6455 section 4.1).
+/// HTTP/2 clients send none (RFC 8441 section 5), so the gateway generates one.
 package struct WebSocketKey: Sendable {
     private static let acceptByteCount = 28
 
-    /// Sixteen bytes in Base64.
+    /// The 16-byte nonce in Base64.
     private let text: InlineArray<24, UInt8>
 
     package init(_ high: UInt64, _ low: UInt64) {
@@ -18,7 +18,7 @@ package struct WebSocketKey: Sendable {
         withUnsafeBytes(of: text) { body($0) }
     }
 
-    /// What the backend answers, RFC 6455 section 4.2.2.
+    /// Returns whether the backend's Sec-WebSocket-Accept value matches this key (RFC 6455 section 4.2.2).
     package func isAccepted(by answer: UnsafeRawBufferPointer) -> Bool {
         guard answer.count == Self.acceptByteCount else { return false }
         var bytes = text.indices.map { text[$0] }

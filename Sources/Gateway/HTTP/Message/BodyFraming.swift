@@ -1,13 +1,12 @@
-/// How the end of a message body is found, RFC 9112 section 6.3.
+/// How the end of a message body is determined (RFC 9112 section 6.3).
 package enum BodyFraming: Equatable, Sendable {
     case none
-    /// Exactly so many bytes follow. A length of zero was stated by the sender, unlike `none`.
+    /// The body has exactly this many bytes. Unlike `none`, a length of zero was declared explicitly by the sender.
     case length(UInt64)
     case chunked
-    /// The body ends with the connection. Responses only.
+    /// The body ends when the connection closes. Only responses use this framing.
     case untilClose
 
-    /// Whether no byte of a body follows the head.
     package var isEmpty: Bool {
         switch self {
         case .none: true

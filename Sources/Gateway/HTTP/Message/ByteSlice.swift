@@ -1,4 +1,4 @@
-/// A run of bytes inside a message head, counted from the head's first byte.
+/// A range of bytes within a message head, relative to the head's first byte.
 package struct ByteSlice: Equatable, Sendable {
     package var offset: UInt32
     package var count: UInt32
@@ -8,7 +8,6 @@ package struct ByteSlice: Equatable, Sendable {
         self.count = UInt32(count)
     }
 
-    /// From `start` up to, not including, `end`.
     init(from start: Int, to end: Int) { self.init(offset: start, count: end - start) }
 
     package static let empty = ByteSlice(offset: 0, count: 0)

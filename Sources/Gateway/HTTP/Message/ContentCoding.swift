@@ -1,8 +1,7 @@
-/// How the content of a message can be encoded, RFC 9110 section 8.4.1. The raw value is the name in files.
+/// A supported content coding (RFC 9110 section 8.4.1). The raw value is its name in configuration files.
 package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
     case zstd, br, gzip
 
-    /// Whether a head names it so.
     func isNamed(_ name: ByteSlice, in source: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .zstd: source.equals(name, "zstd")
@@ -11,7 +10,6 @@ package enum ContentCoding: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// The field with which an answer says so.
     var line: StaticString {
         switch self {
         case .zstd: "Content-Encoding: zstd\r\n"

@@ -1,4 +1,4 @@
-/// The elements in plain memory, which the caller frees.
+/// Copies the elements into a newly allocated buffer, which the caller must deallocate.
 func copied<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
     let buffer = UnsafeMutableBufferPointer<Element>.allocate(capacity: elements.count)
     _ = buffer.initialize(from: elements)

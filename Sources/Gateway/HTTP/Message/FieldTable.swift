@@ -1,17 +1,18 @@
-/// One field line of a head.
 package struct HeaderField: Sendable {
     package var name: ByteSlice
-    /// Without the white space around it.
+    /// The field value without leading and trailing whitespace.
     package var value: ByteSlice
     package var known: KnownField
 }
 
-/// Room for the fields of one head and for its path in normal form, allocated once a worker and overwritten by every parse.
+/// Storage for the parsed fields and the normalized path of one head. Each worker allocates one table, and every parse
+/// overwrites it.
 package struct FieldTable: ~Copyable {
     private let base: UnsafeMutablePointer<HeaderField>
-    /// Any path fits, whatever has to be encoded in it. Memory that no path needs is never touched.
+    /// The buffer for the normalized path. It fits any path, even if every byte needs percent-encoding. Pages that no
+    /// path reaches are never touched.
     let normalPath: UnsafeMutableRawBufferPointer
-    /// Scratch space of the same size, for the path as a backend might read it.
+    /// Scratch space for the path as a backend might interpret it. It has the same size as `normalizedPath`.
     let readPath: UnsafeMutableRawBufferPointer
 
     package init() {
@@ -37,6 +38,6 @@ package struct FieldTable: ~Copyable {
         }
     }
 
-    /// Keeps a field from going on.
+    /// Marks the field at `index` so that it is not forwarded.
     func drop(_ index: Int) { self[index].known = .dropped }
 }

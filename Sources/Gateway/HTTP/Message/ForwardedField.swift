@@ -1,9 +1,10 @@
-/// The field in which trusted proxies say on whose behalf they ask. The raw value is the name in files.
+/// The field in which trusted proxies report the client's address. The raw value is its name in configuration files.
 ///
-/// One has to be chosen: a proxy that keeps the one may pass on what a client wrote into the other.
+/// Only one field can be trusted, because a proxy that maintains one may pass the other through unchanged from the
+/// client.
 package enum ForwardedField: String, Hashable, Sendable, CaseIterable {
-    /// With X-Forwarded-Proto and X-Forwarded-Host beside it.
+    /// X-Forwarded-For, together with X-Forwarded-Proto and X-Forwarded-Host.
     case xForwardedFor = "x-forwarded-for"
-    /// RFC 7239.
+    /// The Forwarded field of RFC 7239.
     case forwarded = "forwarded"
 }

@@ -1,5 +1,5 @@
-/// What is wrong with a message. A request is answered with `status` and the connection closed; the connection
-/// of a response is discarded and the client gets 502.
+/// A protocol error in an HTTP message. A malformed request gets a response with `status`, and its connection is
+/// closed. For a malformed response, the backend connection is discarded and the client gets 502.
 package enum HTTPFault: UInt8, Error, CaseIterable, Sendable {
     case invalidMethod
     case methodCase
@@ -55,7 +55,7 @@ package enum HTTPFault: UInt8, Error, CaseIterable, Sendable {
     case bodyTooLarge
     case misdirected
 
-    /// The status that answers a request with this fault.
+    /// The status code of the response to a request that has this error.
     package var status: UInt16 {
         switch self {
         case .targetTooLong: 414
@@ -79,7 +79,7 @@ package enum HTTPFault: UInt8, Error, CaseIterable, Sendable {
         }
     }
 
-    /// One line for the body of the answer and for the log.
+    /// A one-line explanation for the response body and the log.
     package var reason: StaticString {
         switch self {
         case .invalidMethod: "the method is not a token"
@@ -133,7 +133,6 @@ package enum HTTPFault: UInt8, Error, CaseIterable, Sendable {
         }
     }
 
-    /// The text that makes it a fault.
     package var section: StaticString {
         switch self {
         case .invalidMethod, .methodCase: "RFC 9110 9.1"

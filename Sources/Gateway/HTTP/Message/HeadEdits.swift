@@ -1,9 +1,10 @@
-/// Whole field lines that a head has in addition, in blocks that others own.
+/// Complete field lines to add to a head, held as references to blocks that the caller owns.
 ///
-/// Steps of a request change heads without writing them: they mark the fields that do not go on (`FieldTable.drop`) and put what
-/// comes instead here. The writers find both in the one pass that they make anyway.
+/// Request steps never rewrite a head themselves. They mark the fields to remove with `FieldTable.drop` and add new
+/// lines here. The head writers apply both in the single pass that they make anyway.
 package struct HeadEdits: @unchecked Sendable {
-    /// Of the lines of a route. With the longest head that an engine holds they fit in front of a received body.
+    /// The limit for the field lines that a route adds. Together with the largest head that an engine buffers, they fit
+    /// in the headroom before a received body.
     static let maximumBytes = 32 << 10
     private static let capacity = 4
 
@@ -12,7 +13,7 @@ package struct HeadEdits: @unchecked Sendable {
 
     package init() {}
 
-    /// The lines have to stay where they are until the head is written.
+    /// Adds a block of complete field lines. The bytes must stay valid until the head has been written.
     @inline(__always)
     mutating func add(_ lines: UnsafeRawBufferPointer) {
         if lines.isEmpty { return }
@@ -27,13 +28,13 @@ package struct HeadEdits: @unchecked Sendable {
     }
 }
 
-/// What goes to the backend in place of what the client said.
+/// The changes to make to a client's request head when it is written for the backend.
 package struct RequestEdits: @unchecked Sendable {
     package var lines = HeadEdits()
-    /// The end of the path that goes on, behind `prefix`; nil: the whole path does.
+    /// The part of the client's path that is forwarded after `pathPrefix`, or nil to forward the path unchanged.
     var rest: ByteSlice?
     var prefix = UnsafeRawBufferPointer.empty
-    /// Empty: the host that was asked for.
+    /// The Host value to send to the backend, or empty to keep the host that the client requested.
     var host = UnsafeRawBufferPointer.empty
 
     package init() {}

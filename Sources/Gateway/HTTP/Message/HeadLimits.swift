@@ -1,10 +1,11 @@
-/// Bounds of a message head.
 package struct HeadLimits: Equatable, Sendable {
-    /// Start line, fields and the empty line together, at most `maximumBytes`. Beyond it: 431.
+    /// The limit for the whole head, from the start line to the empty line, at most `maximumBytes`. A larger request
+    /// gets 431.
     package var bytes: Int
-    /// The request line with its CRLF; RFC 9112 section 3 asks for at least 8000. Beyond it: 414.
+    /// The limit for the request line, including its CRLF. RFC 9112 section 3 recommends at least 8000. A longer line
+    /// gets 414.
     package var requestLineBytes: Int
-    /// Field lines, at most `maximumFields`. Beyond it: 431.
+    /// The limit for the number of field lines, at most `maximumFields`. A request with more gets 431.
     package var fields: Int
 
     package init(

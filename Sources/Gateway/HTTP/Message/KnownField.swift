@@ -1,4 +1,5 @@
-/// Fields that this gateway acts on, told apart while a head is parsed so that no later step searches by name.
+/// The fields that the gateway acts on. They are classified during parsing, so that later steps need not search by
+/// name.
 package enum KnownField: UInt8, Sendable {
     case unknown
     case host, connection, contentLength, transferEncoding, te, trailer, upgrade, http2Settings
@@ -6,10 +7,11 @@ package enum KnownField: UInt8, Sendable {
     case forwardedFor, forwardedProto, forwardedHost, forwarded, maxForwards
     case traceparent, tracestate
     case clientCertificateSubject, realIP
-    /// What backends believe and only a proxy can know, such as X-Forwarded-Port: see `ProxyStatement`.
+    /// A field that backends trust although only a proxy can know its value, such as X-Forwarded-Port. See
+    /// `ProxyAssertedField`.
     case proxyStatement
-    /// Backends read the name like one of the others, but for `unknown` and `date`: X_Forwarded_For.
+    /// A name such as X_Forwarded_For, which backends may treat as equal to one of the known fields.
     case imitation
-    /// It does not go on: a step of the request said so, perhaps because it has another one.
+    /// A request step has removed or replaced the field, so it is not forwarded.
     case dropped
 }

@@ -1,44 +1,46 @@
-/// A parsed request head: where its parts lie in the message, and what they mean. It owns no bytes.
+/// A parsed request head. It holds offsets into the message and the facts derived from it, but owns no bytes.
 package struct RequestHead: Sendable {
-    /// What the exchange has to know; the rest is for routing and writing.
+    /// The properties that `Exchange` needs. The rest of the head is for routing and forwarding.
     package var traits = RequestTraits()
-    /// The method as sent.
+    /// The method token exactly as the client sent it.
     package var methodName = ByteSlice.empty
-    /// The path as it goes to backends, never empty; of asterisk-form it is `/`. What it leads to is decided by `normalPath`.
+    /// The path that is forwarded to backends. It is never empty, and is `/` for the asterisk-form. Routing uses
+    /// `normalizedPath` instead.
     package var path = ByteSlice.empty
-    /// Of the normal form in the field table; 0 where it is `path` itself.
+    /// The length of the normalized path in the field table, or 0 if `path` is already normalized.
     var normalPathBytes = 0
-    /// The query without its question mark, as sent.
+    /// The query as the client sent it, without the question mark.
     package var query = ByteSlice.empty
     package var hasQuery = false
-    /// `OPTIONS *`, or OPTIONS of an absolute target without path and query, RFC 9112 section 3.2.4.
+    /// True for `OPTIONS *`, and for OPTIONS with an absolute-form target that has no path or query (RFC 9112 section
+    /// 3.2.4).
     package var isAsterisk = false
-    /// `authority` goes on in place of the Host field that came: the target named one itself (RFC 9112 section 3.2.2), or it
-    /// was brought into its normal form.
+    /// True if `authority` is forwarded instead of the client's Host field, because the target is in absolute-form (RFC
+    /// 9112 section 3.2.2) or the host had to be normalized.
     package var replacesHost = false
-    /// Host and port, see `Authority`; empty only for HTTP/1.0 requests without Host.
+    /// The requested host and optional port. It is empty only for an HTTP/1.0 request without a Host field.
     package var authority = ByteSlice.empty
-    /// The part of `authority` in front of the port, brackets of an IPv6 address included.
+    /// The authority without its port. An IPv6 address keeps its brackets.
     package var host = ByteSlice.empty
-    /// Connection names fields other than the ones that are always removed.
+    /// True if the Connection field names fields other than the hop-by-hop fields that are always removed.
     package var connectionNamesFields = false
-    /// TE names trailers, RFC 9110 section 10.1.4.
+    /// True if the TE field lists `trailers` (RFC 9110 section 10.1.4).
     package var takesTrailers = false
-    /// There is a Forwarded field.
     package var hasForwarded = false
-    /// There is a traceparent or tracestate field.
+    /// True if the request has a `traceparent` or `tracestate` field.
     package var hasTraceFields = false
-    /// How many hops an OPTIONS request may still go, RFC 9110 section 7.6.2; 0: this one answers it. Nil for other
-    /// methods, which go on with the field as it is.
+    /// The Max-Forwards value of an OPTIONS request (RFC 9110 section 7.6.2). At 0 the gateway responds itself. It is
+    /// nil for other methods, whose field is forwarded unchanged.
     package var maxForwards: UInt32?
-    /// Filled entries of the field table.
+    /// The number of entries in the field table that belong to this head.
     package var fieldCount = 0
-    /// Bytes from the first of the message to the end of the empty line.
+    /// The length of the head, including the final empty line.
     package var byteCount = 0
 
-    /// The form of the path by which is decided: routes, who may ask, and whatever else depends on it. See `PathNormalizer`.
+    /// Returns the normalized path, on which routing, access control and all other decisions are based. See
+    /// `PathNormalizer`.
     ///
-    /// Valid until `fields` take another head. `source` is the message that was parsed into both.
+    /// The result is valid until another head is parsed into `fields`. `source` is the message that was parsed.
     @inline(__always)
     package func normalPath(
         of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
@@ -50,7 +52,7 @@ package struct RequestHead: Sendable {
 }
 
 extension RequestHead {
-    /// The first field of that name, in any case of letters; nil where there is none.
+    /// Returns the value of the first field with the given case-insensitive name, or nil if there is none.
     func value(
         of name: UnsafeRawBufferPointer, in source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> UnsafeRawBufferPointer? {
@@ -62,16 +64,17 @@ extension RequestHead {
     }
 }
 
-/// What framing, persistence and retry decisions need of a request.
+/// The properties of a request that determine framing, connection reuse and retries.
 package struct RequestTraits: Equatable, Sendable {
     package var method = HTTPMethod.get
     package var version = HTTPVersion.http11
     package var framing = BodyFraming.none
-    /// The client can use the connection for another request.
+    /// True if the client is willing to reuse the connection for another request.
     package var isPersistent = true
-    /// `Expect: 100-continue` on an HTTP/1.1 request with a body, RFC 9110 section 10.1.1.
+    /// True for an HTTP/1.1 request that has a body and `Expect: 100-continue` (RFC 9110 section 10.1.1).
     package var expectsContinue = false
-    /// An upgrade that may be forwarded: HTTP/1.1, and not to cleartext HTTP/2. It begins behind the body, if there is one.
+    /// True if the request asks for an upgrade that may be forwarded: it uses HTTP/1.1 and does not upgrade to HTTP/2.
+    /// The new protocol starts after the request body.
     package var wantsUpgrade = false
 
     package init() {}

@@ -1,33 +1,34 @@
-/// A parsed response head. It owns no bytes.
+/// A parsed response head. It holds offsets into the message and owns no bytes.
 package struct ResponseHead: Sendable {
-    /// What the exchange has to know; the rest is for writing.
+    /// The properties that `Exchange` needs. The rest of the head is for forwarding.
     package var traits = ResponseTraits()
-    /// The reason phrase as sent, possibly empty.
+    /// The reason phrase as the backend sent it, which may be empty.
     package var reason = ByteSlice.empty
-    /// The stated Content-Length, also where it frames nothing (HEAD, 304).
+    /// The declared Content-Length, even if the response has no body (HEAD, 304).
     package var contentLength: UInt64?
     package var connectionNamesFields = false
     package var hasDate = false
-    /// Its lines are not as they may go on: the writer makes them anew.
+    /// True if the head was malformed and parsed leniently, so that its field lines must be rewritten instead of
+    /// copied.
     package var isMended = false
-    /// Filled entries of the field table.
+    /// The number of entries in the field table that belong to this head.
     package var fieldCount = 0
-    /// Bytes from the first of the message to the end of the empty line.
+    /// The length of the head, including the final empty line.
     package var byteCount = 0
 }
 
-/// What framing and persistence decisions need of a response.
+/// The properties of a response that determine framing and connection reuse.
 package struct ResponseTraits: Sendable {
-    /// 100 to 999; what is above 599 counts as a failure of the server.
+    /// The status code, from 100 to 999. Codes above 599 count as server errors.
     package var status: UInt16 = 200
     package var version = HTTPVersion.http11
-    /// How the body ends on the connection to the backend.
+    /// The framing of the body on the backend connection.
     package var framing = BodyFraming.none
-    /// The backend will take another request on this connection.
+    /// True if the backend accepts another request on this connection.
     package var isPersistent = true
 
     package init() {}
 
-    /// 1xx: another response to the same request follows, except after 101.
+    /// True for a 1xx response. A final response follows, except after 101.
     package var isInterim: Bool { status < 200 }
 }

@@ -1,18 +1,18 @@
-/// A host with an optional port, RFC 3986 section 3.2. User information is refused, RFC 9110 section 4.2.4.
+/// A host with an optional port (RFC 3986 section 3.2). Userinfo is rejected (RFC 9110 section 4.2.4).
 ///
-/// In its normal form a name has no encoded character that can stand in it as it is, and no dot behind it: that is the one that
-/// is routed by and forwarded.
+/// Routing and forwarding use the normalized form, in which a name has no unnecessary percent-encoding and no trailing
+/// dot.
 struct Authority {
     private static let maximumPortDigits = 5
-    /// RFC 3986 section 3.2.2.
+    /// The length limit for a host name that RFC 3986 section 3.2.2 recommends.
     private static let maxHostBytes = 255
 
     private(set) var text: ByteSlice
-    /// Without the port, brackets included.
+    /// The host without the port. An IPv6 address keeps its brackets.
     private(set) var host: ByteSlice
     private(set) var isNormal: Bool
 
-    /// Checks `slice` as a whole.
+    /// Parses an authority, which must span all of `slice`.
     static func parse(_ bytes: RawSpan, _ slice: ByteSlice) throws(ParseStop) -> Authority {
         guard !slice.isEmpty else { throw .fault(.invalidHost) }
         var isNormal = true
@@ -28,8 +28,8 @@ struct Authority {
             isNormal: isNormal && Scan.byte(bytes, hostEnd &- 1) != .period)
     }
 
-    /// A gRPC client with the target `ipv4:A,B` sends that list as its authority. The first address stands for it, so that no
-    /// backend sees a list.
+    /// Returns the first address of a comma-separated list, so that no backend sees the list. A gRPC client with the
+    /// target `ipv4:A,B` sends such a list as its authority.
     @inline(never)
     private static func firstAddress(_ bytes: RawSpan, of list: ByteSlice) throws(ParseStop) -> Authority {
         var firstComma: Int?
@@ -61,7 +61,8 @@ struct Authority {
         return min(index, slice.end)
     }
 
-    /// Behind the closing bracket of an IPv6 literal. The address itself is compared as text, never used.
+    /// Returns the index after the closing bracket of an IPv6 literal. The address is not validated fully, because it
+    /// is only ever compared as text.
     private static func addressEnd(_ bytes: RawSpan, _ slice: ByteSlice) throws(ParseStop) -> Int {
         var index = slice.start + 1
         while index < slice.end, ByteSet.ipv6.contains(Scan.byte(bytes, index)) { index += 1 }
@@ -71,7 +72,7 @@ struct Authority {
         return index + 1
     }
 
-    /// A colon and a number up to 65535; RFC 3986 allows the number to be missing.
+    /// Returns whether the range is a colon followed by a number up to 65535. RFC 3986 allows the number to be empty.
     private static func isPort(_ bytes: RawSpan, from start: Int, to end: Int) -> Bool {
         guard Scan.byte(bytes, start) == .colon, end - start - 1 <= maximumPortDigits else { return false }
         var port: UInt32 = 0
@@ -83,8 +84,8 @@ struct Authority {
         return port <= UInt16.max
     }
 
-    /// Changes the name in `buffer` into its normal form, and moves the port up to it. Encoded characters that a name can not
-    /// have are refused, but for those of other scripts, which stay encoded.
+    /// Normalizes the host name in place and moves the port to follow it. Percent-encoded ASCII characters that are
+    /// invalid in a name are rejected. Non-ASCII bytes stay encoded.
     func normalized(in buffer: UnsafeMutableRawBufferPointer) throws(ParseStop) -> Authority {
         var end = host.start
         var read = host.start
@@ -105,7 +106,8 @@ struct Authority {
             buffer[end] = byte
             end += 1
         }
-        // Of several dots none is the one of the root.
+        // Strip a single trailing dot, which denotes the DNS root. Several trailing dots do not, so they are left
+        // alone.
         if end > host.start + 1, buffer[end - 1] == .period, buffer[end - 2] != .period { end -= 1 }
         let name = ByteSlice(from: host.start, to: end)
         for index in host.end..<text.end {

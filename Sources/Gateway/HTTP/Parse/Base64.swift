@@ -1,14 +1,14 @@
 import COpenSSL
 
-/// Base64 (RFC 4648) by OpenSSL, which takes white space and padding at odd places. This does not.
+/// Strict Base64 (RFC 4648) on top of OpenSSL. Unlike OpenSSL alone, it rejects whitespace and misplaced padding.
 package enum Base64: Sendable {
-    /// With `+`, `/` and padding, which may be left out.
+    /// The standard alphabet with `+` and `/`. Padding is written, but is optional when decoding.
     case standard
-    /// With `-` and `_`, without padding, as JOSE has it (RFC 7515 section 2).
+    /// The URL-safe alphabet with `-` and `_`, without padding, as JOSE uses it (RFC 7515 section 2).
     case url
 
     package func encode(_ bytes: [UInt8]) -> String {
-        // OpenSSL writes a zero behind the text.
+        // Reserve one extra byte for the NUL terminator that OpenSSL writes.
         var text = [UInt8](repeating: 0, count: (bytes.count + 2) / 3 * 4 + 1)
         EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
         text.removeLast()
@@ -25,7 +25,7 @@ package enum Base64: Sendable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Nil for anything that `encode` would not write, but for the padding.
+    /// Decodes `text`. Returns nil for any input that `encode` would not produce, except that padding may be missing.
     package func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
         let text = Array(text)
         var bytes = [UInt8](repeating: 0, count: text.count + Self.slack)
@@ -33,10 +33,11 @@ package enum Base64: Sendable {
         return count.map { Array(bytes[..<$0]) }
     }
 
-    /// What `decode` needs beyond the length of the text.
+    /// The number of bytes by which the target buffer of `decode` must exceed the length of the text.
     static let slack = 3
 
-    /// Returns the number of bytes written to `target`; nil for anything else than Base64, and where there is too little room.
+    /// Decodes `text` into `target` and returns the decoded length. Returns nil if the text is not valid Base64 or
+    /// `target` is too small.
     func decode(_ text: UnsafeRawBufferPointer, into target: UnsafeMutableRawBufferPointer) -> Int? {
         var count = text.count
         if self == .standard, count % 4 == 0 {
@@ -48,7 +49,8 @@ package enum Base64: Sendable {
             guard let letter = standardLetter(text[index]) else { return nil }
             target[index] = letter
         }
-        // The letter of six zeros fills the last group up, so that what it says beyond the last byte shows.
+        // Pad the last group with `A` (six zero bits), so that non-zero trailing bits show up as extra bytes and can be
+        // rejected.
         let filled = (count + 3) / 4 * 4
         for index in count..<filled { target[index] = UInt8(ascii: "A") }
         let start = target.baseAddress!.assumingMemoryBound(to: UInt8.self)

@@ -1,12 +1,11 @@
-/// The part of some content that a Range field asks for, RFC 9110 section 14.1.2.
+/// The part of a representation that a Range field requests (RFC 9110 section 14.1.2).
 enum ByteRange {
-    /// All of it: what the field says is nothing that is served in parts.
+    /// The Range field is invalid or unsupported, so the full content is served.
     case whole
     case part(Range<Int>)
-    /// There is no such part.
     case none
 
-    /// - Parameter count: of the bytes that there are.
+    /// Parses a Range field value for content that is `count` bytes long.
     init(_ value: UnsafeRawBufferPointer, of count: Int) {
         let unit: StaticString = "bytes="
         let unitCount = unit.utf8CodeUnitCount

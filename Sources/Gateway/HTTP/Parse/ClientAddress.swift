@@ -1,12 +1,13 @@
 import Glibc
 import Posix
 
-/// Finds on whose behalf a trusted proxy asks.
+/// Determines the original client of a request that came through trusted proxies.
 package enum ClientAddress {
-    /// The last address of the request's path so far that is not a trusted proxy's, read back from `peer`.
+    /// Returns the nearest address in the chain of hops that is not a trusted proxy, walking back from `peer`.
     ///
-    /// What an untrusted hop claims about those before it counts for nothing. An element that is no address, such as
-    /// `unknown`, stands for an untrusted hop that hides: the trusted one behind it is the best that is known.
+    /// Claims that an untrusted hop makes about earlier hops are ignored. An element that is not an address, such as
+    /// `unknown`, counts as a hidden untrusted hop, and the trusted proxy after it is returned as the best known
+    /// address.
     package static func find(
         from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int,
         in field: ForwardedField, trusted: UnsafeBufferPointer<IPNetwork>
@@ -14,7 +15,8 @@ package enum ClientAddress {
         path(source, fields, count: count, in: field, trusted: trusted).client ?? peer
     }
 
-    /// Whether a trusted proxy says that the client came by HTTPS. In Forwarded, the client's own element counts.
+    /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
+    /// describes the client decides.
     static func isHTTPS(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ForwardedField,
         trusted: UnsafeBufferPointer<IPNetwork>
@@ -29,7 +31,7 @@ package enum ClientAddress {
         }
     }
 
-    /// The address in X-Real-IP, which only another node is trusted with.
+    /// Returns the address in X-Real-IP. This field is trusted only from other nodes of the cluster.
     static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int) -> IPAddress? {
         for index in 0..<count where fields[index].known == .realIP {
             return HopAddress.parse(source.bytes, fields[index].value)
@@ -56,12 +58,14 @@ package enum ClientAddress {
     }
 }
 
-/// The hops from the left to the right, of which only the last untrusted one, or the hop behind it, is remembered.
+/// Scans the forwarded hops from left to right. It remembers only the last untrusted hop or, if that hop hides its
+/// address, the one after it.
 private struct ForwardedPath {
     let trusted: UnsafeBufferPointer<IPNetwork>
-    /// Nil when the next hop counts, whoever it is.
+    /// The best candidate for the client's address so far. If it is nil, the next hop is taken whether it is trusted or
+    /// not.
     private(set) var client: IPAddress?
-    /// The scheme of the last untrusted hop, also if that hides its address.
+    /// True if the last untrusted hop used HTTPS, even if that hop hides its address.
     private(set) var isHTTPS = false
     private var isEmpty = true
 
@@ -74,7 +78,6 @@ private struct ForwardedPath {
         isEmpty = false
     }
 
-    /// X-Forwarded-For: addresses with commas between them.
     mutating func addList(_ bytes: RawSpan, _ value: ByteSlice) {
         var position = value.start
         while let element = ListElements.next(bytes, at: &position, to: value.end) {
@@ -82,10 +85,11 @@ private struct ForwardedPath {
         }
     }
 
-    /// Forwarded, RFC 7239 section 4: `for=192.0.2.7;proto=http, for="[2001:db8::1]:80"`.
+    /// Adds the hops of a Forwarded value (RFC 7239 section 4), such as `for=192.0.2.7;proto=http,
+    /// for="[2001:db8::1]:80"`.
     ///
-    /// Read from the left, where quotes open. What does not parse hides the hops up to the end of the field: a client
-    /// could have opened a quote in front of what a proxy added.
+    /// Quoting requires parsing from the left. A malformed element hides all hops up to the end of the value, because a
+    /// client could have opened a quote that swallows what a proxy appended.
     mutating func addElements(_ bytes: RawSpan, _ value: ByteSlice) {
         var reader = ForwardedReader(position: value.start, end: value.end)
         while reader.position < reader.end {
@@ -99,11 +103,12 @@ private struct ForwardedPath {
     }
 }
 
-/// An address as proxies write it: `192.0.2.7`, `192.0.2.7:80`, `2001:db8::1`, `[2001:db8::1]`, `[2001:db8::1]:80`.
+/// Parses a hop's address in the forms that proxies write: `192.0.2.7`, `192.0.2.7:80`, `2001:db8::1`, `[2001:db8::1]`
+/// and `[2001:db8::1]:80`.
 private enum HopAddress {
-    /// The same with backslashes in front of some characters, RFC 9110 section 5.6.4.
+    /// Parses an address from a quoted string that contains backslash escapes (RFC 9110 section 5.6.4).
     static func parse(escaped bytes: RawSpan, _ slice: ByteSlice) -> IPAddress? {
-        // An address in brackets with a port is shorter.
+        // 64 bytes are enough for an IPv6 address with brackets and a port.
         var text = InlineArray<64, UInt8>(repeating: 0)
         var count = 0
         var index = slice.start
@@ -143,7 +148,8 @@ private enum HopAddress {
         return nil
     }
 
-    /// A colon and one to five digits, or a name that hides them (RFC 7239 section 6.3).
+    /// Returns whether the range is a colon followed by one to five digits or by an obfuscated port (RFC 7239 section
+    /// 6.3).
     private static func isPort(_ bytes: RawSpan, _ start: Int, _ end: Int) -> Bool {
         guard start < end, Scan.byte(bytes, start) == .colon else { return false }
         if start + 2 < end, Scan.byte(bytes, start + 1) == UInt8(ascii: "_") {

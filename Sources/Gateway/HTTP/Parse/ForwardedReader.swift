@@ -1,18 +1,18 @@
-/// Reads the elements of a Forwarded field, RFC 7239 section 4.
+/// Parses the elements of a Forwarded field (RFC 7239 section 4).
 struct ForwardedReader {
     enum Element {
-        /// The value of its `for` parameter, without quotes; nil when there is none.
+        /// An element with the unquoted value of its `for` parameter, or nil if it has no such parameter.
         case hop(ByteSlice?)
-        /// The same with backslashes in front of some characters.
+        /// An element whose `for` value still contains backslash escapes.
         case escapedHop(ByteSlice)
-        /// Nothing between two commas, RFC 9110 section 5.6.1.2.
+        /// An empty list element between two commas (RFC 9110 section 5.6.1.2).
         case empty
         case malformed
     }
 
     private(set) var position: Int
     let end: Int
-    /// The element that was read last has `proto=https`.
+    /// True if the most recently parsed element has `proto=https`.
     private(set) var isHTTPS = false
 
     init(position: Int, end: Int) {
@@ -20,7 +20,7 @@ struct ForwardedReader {
         self.end = end
     }
 
-    /// Reads one element and the comma behind it. Its parameters may be missing, so that semicolons stand alone.
+    /// Parses one element and the comma after it. Empty parameters between semicolons are allowed.
     mutating func element(_ bytes: RawSpan) -> Element {
         var element = Element.empty
         isHTTPS = false
@@ -46,7 +46,8 @@ struct ForwardedReader {
 
     private func isSeparator(_ byte: UInt8) -> Bool { byte == .comma || byte == .semicolon }
 
-    /// What one parameter says of the hop; nil when it is malformed.
+    /// Parses one `name=value` parameter and returns the hop that it names, if any. Returns nil if the parameter is
+    /// malformed.
     private mutating func parameter(_ bytes: RawSpan) -> Element? {
         let nameEnd = min(Scan.tokenEnd(bytes, from: position), end)
         let name = ByteSlice(from: position, to: nameEnd)
@@ -59,7 +60,7 @@ struct ForwardedReader {
         return isEscaped ? .escapedHop(value) : .hop(value)
     }
 
-    /// A token or a quoted string, RFC 9110 section 5.6.4.
+    /// Parses a token or a quoted string (RFC 9110 section 5.6.4).
     private mutating func value(_ bytes: RawSpan, _ isEscaped: inout Bool) -> ByteSlice? {
         guard position < end, Scan.byte(bytes, position) == .doubleQuote else {
             let start = position

@@ -1,7 +1,8 @@
 extension HTTPDate {
     private static let longest = 64
 
-    /// Reads a moment in any of the three forms of RFC 9110 section 5.6.7, in seconds since 1970. Nil for other texts.
+    /// Parses an HTTP date in any of the three formats of RFC 9110 section 5.6.7 into seconds since 1970. Returns nil
+    /// if the text is not a date.
     static func seconds(in text: UnsafeRawBufferPointer) -> Int64? {
         guard text.count <= longest else { return nil }
         var numbers = InlineArray<5, Int64>(repeating: 0)
@@ -27,7 +28,8 @@ extension HTTPDate {
             }
         }
         guard count == numbers.count, month > 0, monthPlace < 2 else { return nil }
-        // `Nov  6 08:49:37 1994` has the year at the end, `06 Nov 1994 08:49:37` and `06-Nov-94 08:49:37` behind the month.
+        // The year comes last in `Nov 6 08:49:37 1994`, and after the month in `06 Nov 1994 08:49:37` and `06-Nov-94
+        // 08:49:37`.
         let (year, time) = monthPlace == 0 ? (numbers[4], 1) : (numbers[1], 2)
         let (hour, minute, second) = (numbers[time], numbers[time + 1], numbers[time + 2])
         guard 1...31 ~= numbers[0], hour < 24, minute < 60, second <= 60 else { return nil }
@@ -35,7 +37,7 @@ extension HTTPDate {
         return days(fullYear, month, numbers[0]) * 86_400 + hour * 3600 + minute * 60 + second
     }
 
-    /// 0 for what is no month.
+    /// Returns the number of the month whose three-letter name is at `start`, or 0 if there is no such month.
     private static func month(_ text: UnsafeRawBufferPointer, at start: Int) -> Int64 {
         let names: StaticString = "janfebmaraprmayjunjulaugsepoctnovdec"
         for month in 0..<12 {
@@ -45,7 +47,8 @@ extension HTTPDate {
         return 0
     }
 
-    /// Since 1970, in the Gregorian calendar. Years begin in March here, so that the leap day is the last.
+    /// Converts a Gregorian date to days since 1970. The calculation starts each year in March, so that the leap day
+    /// comes last.
     private static func days(_ year: Int64, _ month: Int64, _ day: Int64) -> Int64 {
         let shifted = month > 2 ? year : year - 1
         let (era, yearOfEra) = (shifted / 400, shifted % 400)

@@ -1,20 +1,21 @@
 extension KnownField {
-    /// Tells a field by its name, which must consist of token characters.
+    /// Classifies a field by its name, which must consist of token characters.
     static func ofName(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         Scan.wordEnd(bytes, from: name.start) < name.end ? imitated(bytes, name) : classify(bytes, name)
     }
 
-    /// The same for a name that has other characters than letters, digits and hyphens. CGI, and with it WSGI, Rack and PHP,
-    /// knows a field by the name of a variable, in which all of them are one.
+    /// Classifies a name that has characters other than letters, digits and hyphens. CGI, and with it WSGI, Rack and
+    /// PHP, maps a field to a variable name in which all such characters are equal, so the name may impersonate a known
+    /// field.
     static func imitated(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         var text = InlineArray<32, UInt8>(repeating: 0)
-        // Longer ones are told by how they begin.
+        // Truncating is safe, because longer names can only match by prefix.
         let count = min(Int(name.count), text.count)
         for index in 0..<count { text[index] = Scan.byte(bytes, name.start + index).inVariableName }
         return classify(text.span.bytes, ByteSlice(offset: 0, count: count)) == .unknown ? .unknown : .imitation
     }
 
-    /// The same for a name of letters, digits and hyphens.
+    /// Classifies a field name that consists only of letters, digits and hyphens.
     @inline(__always)
     static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         let known = exact(bytes, name)

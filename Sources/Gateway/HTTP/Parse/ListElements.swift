@@ -1,6 +1,7 @@
-/// The elements of a comma-separated list of tokens, RFC 9110 section 5.6.1.
+/// Splits a comma-separated list of tokens in a field value (RFC 9110 section 5.6.1).
 enum ListElements {
-    /// Moves `position` behind the next element and its comma. Nil at `end`. Empty elements come out as empty slices.
+    /// Returns the next list element and advances `position` past its comma, or returns nil at `end`. An empty element
+    /// yields an empty slice.
     static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> ByteSlice? {
         guard position < end else { return nil }
         let start = Scan.skipWhitespace(bytes, from: position, to: end)

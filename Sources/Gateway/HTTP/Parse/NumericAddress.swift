@@ -1,17 +1,17 @@
 import Glibc
 import Posix
 
-/// An address in text, within a message.
+/// Parses a textual IP address within a message without allocating.
 enum NumericAddress {
-    /// The longest IPv6 address in text, RFC 4291 section 2.2.
+    /// The length of the longest textual IPv6 address (RFC 4291 section 2.2).
     private static let longest = 45
 
-    /// Nil when the bytes are no address of the family.
+    /// Returns nil if the slice is not a valid address of the given family.
     static func parse(_ bytes: RawSpan, _ slice: ByteSlice, _ family: Int32) -> IPAddress? {
         guard 1...longest ~= Int(slice.count) else { return nil }
         var text = InlineArray<46, CChar>(repeating: 0)
         for index in slice.range {
-            // What is behind it would not be looked at.
+            // Reject NUL, because `inet_pton` would ignore everything after it.
             guard Scan.byte(bytes, index) != 0 else { return nil }
             text[index - slice.start] = CChar(bitPattern: Scan.byte(bytes, index))
         }

@@ -1,20 +1,21 @@
-/// Resolves the dot segments of a path where it lies, and derives from the result the form by which is decided.
+/// Removes the dot segments of a request path in place, and derives the normalized path on which routing and access
+/// decisions are based.
 ///
-/// Backends get the bytes that came but for dot segments (RFC 3986 section 5.2.4), encoded ones included: signatures and keys
-/// of objects have to survive. As none are left, a backend that merges slashes or decodes first comes to the same path.
-/// In the normal form
-/// - percent-encoded is only what can not stand in a path otherwise, with upper-case digits (RFC 3986 section 6.2.2),
-/// - repeated slashes are one.
+/// Backends receive the client's bytes unchanged except for dot segments (RFC 3986 section 5.2.4), including encoded
+/// ones, because signatures and object keys must survive. Since no dot segments remain, a backend that merges slashes
+/// or decodes first arrives at the same path. In the normalized path,
+/// - only characters that require it are percent-encoded, with uppercase digits (RFC 3986 section 6.2.2), and
+/// - repeated slashes are merged.
 ///
-/// An encoded slash or backslash stays encoded in it, since it is data (RFC 3986 section 2.2; registries and forges use it).
-/// Refused are `.` and `..` next to one, or in front of a semicolon: a backend that decodes first, or takes parameters off
-/// segments, would climb out of the path that was decided upon. So is an encoded NUL.
+/// An encoded slash or backslash stays encoded because it is data (RFC 3986 section 2.2), which registries and forges
+/// rely on. A `.` or `..` next to one, or before a semicolon, is rejected: a backend that decodes first or strips path
+/// parameters would escape from the path that was checked. An encoded NUL is rejected too.
 enum PathNormalizer {
-    /// How many times as long as a path its normal form can be.
+    /// The factor by which percent-encoding can make the normalized path longer than the original.
     static let growth = 3
 
-    /// Changes `buffer[slice]`, which starts with a slash, and writes the normal form to the start of `normal`. Returns what is
-    /// left of the path, and the length of the normal form.
+    /// Removes the dot segments from `buffer[slice]`, which must start with a slash, and writes the normalized path to
+    /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
     static func normalize(
         _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normal: UnsafeMutableRawBufferPointer
     ) throws(ParseStop) -> (path: ByteSlice, normalBytes: Int) {
@@ -46,7 +47,7 @@ enum PathNormalizer {
         return (ByteSlice(from: slice.start, to: output.end), output.normalEnd)
     }
 
-    /// The normal form of a path in a configuration, to compare those of requests with.
+    /// Normalizes a configured path, so that it can be compared with normalized request paths.
     static func normalForm(of path: String) -> [UInt8] {
         var bytes = Array(path.utf8)
         var normal = [UInt8](repeating: 0, count: growth * bytes.count)
@@ -58,13 +59,13 @@ enum PathNormalizer {
         return count.map { Array(normal[..<$0]) } ?? bytes
     }
 
-    /// Both forms as far as they are written: whole segments, then the segment that is being written. A segment consists of
-    /// pieces, divided by encoded slashes.
+    /// Builds the forwarded path and the normalized path side by side, one segment at a time. Encoded slashes and
+    /// backslashes divide a segment into subsegments.
     private struct Output {
         let path: UnsafeMutableRawBufferPointer
         let start: Int
         let normal: UnsafeMutableRawBufferPointer
-        /// The slash at `start` is already in its place.
+        /// The end of the forwarded path so far. The leading slash at `start` is already in place.
         private(set) var end: Int
         private(set) var normalEnd = 1
         private var segmentStart: Int
@@ -81,13 +82,13 @@ enum PathNormalizer {
             normal[0] = .slash
         }
 
-        /// To what backends get.
+        /// Appends a byte to the path that backends receive.
         mutating func copy(_ byte: UInt8) {
             path[end] = byte
             end += 1
         }
 
-        /// To the normal form, encoded if it has to be.
+        /// Appends a byte to the normalized path, percent-encoding it if necessary.
         mutating func append(_ byte: UInt8) throws(ParseStop) {
             guard ByteSet.normalPath.contains(byte) else {
                 appendNormal(.percent)
@@ -140,7 +141,8 @@ enum PathNormalizer {
             normalEnd = normalSegmentStart
         }
 
-        /// An empty segment has no trace in the normal form.
+        /// Removes the segment before a `..`. An empty segment exists only in the forwarded path, so the normalized
+        /// path is then unchanged.
         private mutating func dropPrevious() {
             end -= 1
             guard path[end - 1] != .slash else { return }

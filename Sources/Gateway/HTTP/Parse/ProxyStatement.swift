@@ -1,16 +1,18 @@
-/// Fields in which proxies tell backends what these can not see: by which port, scheme or path the client came, who it is.
+/// A field in which a proxy tells a backend what the backend cannot see: the client's original port, scheme, path or
+/// identity.
 ///
-/// The list is what servers, frameworks and their middleware believe without being told to, not what proxies send. Everything
-/// that begins with `X-Forwarded-` belongs to it: names of users and certificates travel in such fields too.
+/// The list contains the fields that servers, frameworks and their middleware trust by default, not the fields that
+/// proxies send. It includes everything that starts with `X-Forwarded-`, because such fields also carry user names and
+/// certificates.
 enum ProxyStatement {
-    /// It says by which scheme, host, port or path the client came.
+    /// The field reports the scheme, host, port or path that the client originally requested.
     case url
-    /// It names a machine on the way, as X-Forwarded-For does.
+    /// The field names a machine on the request's path, as X-Forwarded-For does.
     case hop
-    /// It may say who the client is. Unknown fields count as this.
+    /// The field may identify the client. Unrecognized `X-Forwarded-*` fields fall into this category.
     case identity
 
-    /// - Parameter name: the name of a field that `matches`.
+    /// Categorizes a field for whose name `matches` returns true.
     init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
         if Self.urlNames.contains(where: { source.equals(name, $0) }) {
             self = .url
@@ -33,7 +35,8 @@ enum ProxyStatement {
     static func matches(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
         switch name.count {
         case 0..<5: false
-        // CGI has it as HTTP_PROXY, which programs take for the proxy of their own requests.
+        // CGI exposes a Proxy field as HTTP_PROXY, which programs then use as the proxy for their own requests
+        // (httpoxy).
         case 5: Scan.matches(bytes, name, "proxy")
         case 8: Scan.matches(bytes, name, "x-scheme")
         case 9: Scan.matches(bytes, name, "client-ip") || Scan.matches(bytes, name, "path-info")

@@ -1,4 +1,4 @@
-/// The request target, RFC 9112 section 3.2: origin-form, absolute-form or `*`.
+/// A parsed request target (RFC 9112 section 3.2) in origin-form, absolute-form or asterisk-form.
 struct RequestTarget {
     var path = ByteSlice.empty
     var query = ByteSlice.empty
@@ -6,12 +6,12 @@ struct RequestTarget {
     var authority = ByteSlice.empty
     var isAbsolute = false
     var isAsterisk = false
-    /// The path has an empty segment, one that begins with a dot, or a character that its normal form has in another way.
+    /// True if the path has an empty segment, a segment that starts with a dot, or a character that the normalized path
+    /// may encode differently.
     var needsNormalizing = false
-    /// The path has bytes from 128 on.
     var hasHighBytes = false
 
-    /// Reads the target at `position` and moves to the space behind it.
+    /// Parses the request target at `position` and advances to the space after it.
     @inline(__always)
     static func parse(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) -> RequestTarget {
         var target = RequestTarget()
@@ -60,7 +60,7 @@ struct RequestTarget {
         hasHighBytes = hasHighBytes || byte >= 0x80
     }
 
-    /// Nothing is decided by a query, so that bytes from 128 on may be of any encoding.
+    /// Parses the query. The parser does not interpret it, so non-ASCII bytes may be in any encoding.
     @inline(__always)
     private mutating func parseQuery(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) {
         let start = position &+ 1
@@ -75,8 +75,8 @@ struct RequestTarget {
         position = index
     }
 
-    /// `http://authority[/path][?query]`. Where the path is missing, the second slash in front of the authority
-    /// serves as the path `/`.
+    /// Parses `http://authority[/path][?query]`. If the path is missing, the second slash before the authority serves
+    /// as the path `/`.
     private mutating func parseAbsolute(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) {
         let schemeEnd = Scan.wordEnd(bytes, from: position)
         let byte = try Scan.required(bytes, schemeEnd)

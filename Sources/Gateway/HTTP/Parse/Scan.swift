@@ -1,10 +1,10 @@
-/// Why parsing stopped before the end of a head.
+/// The reason why parsing stopped before the end of a head.
 enum ParseStop: Error {
     case incomplete
     case fault(HTTPFault)
 }
 
-/// Searches over untrusted bytes, eight at a time where it pays. Every load is bounds-checked by `RawSpan`.
+/// Scans untrusted bytes, eight at a time where that is faster. `RawSpan` bounds-checks every load.
 enum Scan {
     private static let highBits: UInt64 = 0x8080_8080_8080_8080
 
@@ -21,14 +21,15 @@ enum Scan {
         UInt64(littleEndian: bytes.unsafeLoadUnaligned(fromByteOffset: index, as: UInt64.self))
     }
 
-    /// The byte at `index`; throws `incomplete` behind the last one.
+    /// Returns the byte at `index`, or throws `incomplete` if it has not arrived yet.
     @inline(__always)
     static func required(_ bytes: RawSpan, _ index: Int) throws(ParseStop) -> UInt8 {
         guard index < bytes.byteCount else { throw .incomplete }
         return byte(bytes, index)
     }
 
-    /// The first byte from `start` on that is no ASCII letter, digit or hyphen; `byteCount` if there is none.
+    /// Returns the index of the first byte from `start` that is not an ASCII letter, digit or hyphen, or `byteCount` if
+    /// there is none.
     @inline(__always)
     static func wordEnd(_ bytes: RawSpan, from start: Int) -> Int {
         var index = start
@@ -41,13 +42,13 @@ enum Scan {
         return index
     }
 
-    /// The first byte from `start` on that is no token character, RFC 9110 section 5.6.2.
+    /// Returns the index of the first byte from `start` that is not a token character (RFC 9110 section 5.6.2).
     @inline(__always)
     static func tokenEnd(_ bytes: RawSpan, from start: Int) -> Int {
         tokenEnd(bytes, behindWord: wordEnd(bytes, from: start))
     }
 
-    /// The same from where `wordEnd` stopped.
+    /// Returns the end of a token, continuing from an index at which `plainTokenEnd` stopped.
     @inline(__always)
     static func tokenEnd(_ bytes: RawSpan, behindWord wordEnd: Int) -> Int {
         var index = wordEnd
@@ -57,7 +58,7 @@ enum Scan {
         return index
     }
 
-    /// The first control character other than HTAB from `start` on; `byteCount` if there is none.
+    /// Returns the index of the first control character other than HTAB from `start`, or `byteCount` if there is none.
     @inline(__always)
     static func valueEnd(_ bytes: RawSpan, from start: Int) -> Int {
         var index = start
@@ -85,13 +86,15 @@ enum Scan {
         return index
     }
 
-    /// How far an ASCII path has no capital, percent sign or semicolon, in whole words of eight bytes.
+    /// Returns the length of the prefix of an ASCII path that has no uppercase letter, percent sign or semicolon,
+    /// rounded down to a multiple of eight.
     @inline(__always)
     static func plainPathEnd(_ path: RawSpan) -> Int {
         var index = 0
         while index &+ 8 <= path.byteCount {
             let bytes = word(path, index)
-            // A byte that equals the wanted one becomes zero, and so borrows when one is subtracted.
+            // The XOR turns a matching byte into zero, and subtracting one from zero borrows and sets the byte's high
+            // bit.
             let borrows = ((bytes ^ everywhere(0x25)) &- everywhere(1)) | ((bytes ^ everywhere(0x3b)) &- everywhere(1))
             guard borrows & highBits == 0, bytes.lowercased == bytes else { break }
             index &+= 8
@@ -99,7 +102,6 @@ enum Scan {
         return index
     }
 
-    /// The first LF within `start..<end`, or nil.
     static func lineFeed(_ bytes: RawSpan, from start: Int, to end: Int) -> Int? {
         var index = start
         while index < end {
@@ -109,7 +111,8 @@ enum Scan {
         return nil
     }
 
-    /// The first byte from `start` on that is neither space nor tab.
+    /// Returns the index of the first byte in `start..<end` that is neither a space nor a tab, or `end` if there is
+    /// none.
     @inline(__always)
     static func skipWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
         var index = start
@@ -117,7 +120,6 @@ enum Scan {
         return index
     }
 
-    /// The end of `start..<end` without trailing spaces and tabs.
     @inline(__always)
     static func trimWhitespace(_ bytes: RawSpan, from start: Int, to end: Int) -> Int {
         var end = end
@@ -125,8 +127,9 @@ enum Scan {
         return end
     }
 
-    /// Whether a slice equals a lower-case word of letters, digits and hyphens, in any case of letters.
-    /// The slice must consist of token characters: only then is setting bit 5 a lower-casing without false matches.
+    /// Returns whether the slice equals `lowercased`, ignoring case. `lowercased` may contain only letters, digits and
+    /// hyphens. The slice must consist of token characters, because only then does setting bit 5 lowercase it without
+    /// false matches.
     @inline(__always)
     static func matches(_ bytes: RawSpan, _ slice: ByteSlice, _ lowercased: StaticString) -> Bool {
         let count = lowercased.utf8CodeUnitCount
@@ -151,7 +154,7 @@ enum Scan {
         return (try? UTF8Span(validating: text.span)) != nil
     }
 
-    /// The high bit of each byte that is an ASCII letter, digit or hyphen.
+    /// Returns a mask with the high bit set in each byte that is an ASCII letter, digit or hyphen.
     @inline(__always)
     private static func wordCharacters(_ word: UInt64) -> UInt64 {
         let seven = word & ~highBits
@@ -168,7 +171,7 @@ enum Scan {
         return folded &- 0x61 < 26 || byte &- 0x30 < 10 || byte == 0x2d
     }
 
-    /// The high bit of each byte below 32 or equal to 127.
+    /// Returns a mask with the high bit set in each byte that is below 32 or equal to 127.
     @inline(__always)
     private static func controlCharacters(_ word: UInt64) -> UInt64 {
         let seven = word & ~highBits
@@ -194,7 +197,8 @@ extension UInt8 {
     static let doubleQuote: UInt8 = 0x22
     static let backslash: UInt8 = 0x5c
 
-    /// A character of a field's name as CGI has it (RFC 3875 section 4.1.18), in lower case and with hyphens.
+    /// This field name character, folded in the way that CGI variable names are (RFC 3875 section 4.1.18): letters are
+    /// lowercased, and anything but a letter or digit becomes a hyphen.
     @inline(__always)
     var inVariableName: UInt8 {
         let letter = self | 0x20
@@ -204,10 +208,9 @@ extension UInt8 {
     @inline(__always)
     var isWhitespace: Bool { self == .space || self == .horizontalTab }
 
-    /// The capital digit for a value below 16.
+    /// The uppercase hexadecimal digit for this value, which must be below 16.
     var hexadecimalDigit: UInt8 { self < 10 ? 0x30 + self : 0x41 + self - 10 }
 
-    /// The value of a hexadecimal digit of either case.
     var hexadecimalValue: UInt8? {
         switch self {
         case 0x30...0x39: self - 0x30

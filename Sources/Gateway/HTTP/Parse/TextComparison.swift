@@ -1,7 +1,6 @@
 import Glibc
 
 extension UnsafeRawBufferPointer {
-    /// Whether a part of it is `text`, in any case of ASCII letters.
     func equals(_ range: Range<Int>, _ text: UnsafeRawBufferPointer) -> Bool {
         guard range.count == text.count else { return false }
         guard let own = baseAddress, let its = text.baseAddress else { return true }
@@ -36,7 +35,6 @@ extension UnsafeRawBufferPointer {
         count == other.count && (isEmpty || memcmp(baseAddress!, other.baseAddress!, count) == 0)
     }
 
-    /// In any case of letters.
     @inline(__always)
     func isSame(as other: UnsafeRawBufferPointer) -> Bool {
         guard count == other.count else { return false }
@@ -64,7 +62,7 @@ extension UInt8 {
 }
 
 extension UInt64 {
-    /// The same of eight bytes: each capital letter gets what it lacks to the small one.
+    /// These eight bytes with every ASCII uppercase letter converted to lowercase.
     @inline(__always)
     var lowercased: UInt64 {
         let seven = self & 0x7f7f_7f7f_7f7f_7f7f

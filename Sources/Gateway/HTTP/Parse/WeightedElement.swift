@@ -1,11 +1,11 @@
-/// An element of a list such as that of Accept, with its weight (RFC 9110 section 12.4.2).
+/// An element with its quality value in a list field such as Accept (RFC 9110 section 12.4.2).
 struct WeightedElement {
-    /// In front of its parameters.
+    /// The list element without its parameters.
     let name: ByteSlice
-    /// In thousandths; 1000 where none is stated.
+    /// The quality value in thousandths. It is 1000 if the element has no `q` parameter.
     let quality: Int
 
-    /// Moves `position` behind the next element and its comma. Nil at `end`.
+    /// Returns the next list element and advances `position` past its comma, or returns nil at `end`.
     static func next(_ bytes: RawSpan, at position: inout Int, to end: Int) -> WeightedElement? {
         guard let element = ListElements.next(bytes, at: &position, to: end) else { return nil }
         var nameEnd = element.start

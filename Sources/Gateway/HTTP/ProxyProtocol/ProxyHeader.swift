@@ -1,15 +1,14 @@
 import Posix
 
-/// What a proxy says of a connection before anything else is sent on it: whose it is (the PROXY protocol, versions 1 and 2,
-/// https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt).
+/// A PROXY protocol header, version 1 or 2, with which a proxy identifies the original client at the start of a
+/// connection (https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt).
 package struct ProxyHeader: Equatable, Sendable {
-    /// The longest header that is read, extensions included. Without them one of version 1 has at most 107 bytes, one of
-    /// version 2 at most 232.
+    /// The size limit for a PROXY header, including its TLV extensions. Without extensions, version 1 needs at most 107
+    /// bytes and version 2 at most 232.
     package static let maximumBytes = 4096
 
-    /// How long it was.
     package var byteCount: Int
-    /// Nil: the connection is the proxy's own, or the proxy can not tell whose it is.
+    /// The original client, or nil if the proxy opened the connection for itself or does not know the client.
     package var client: SocketAddress?
 
     package init(byteCount: Int, client: SocketAddress?) {
@@ -18,27 +17,25 @@ package struct ProxyHeader: Equatable, Sendable {
     }
 }
 
-/// How far the bytes of a connection give its header.
 package enum ProxyHeaderParse: Equatable, Sendable {
     case complete(ProxyHeader)
     case incomplete
     case invalid(ProxyHeaderFault)
 }
 
-/// Why a connection that has to begin with a header was refused.
+/// The reason why a connection that must start with a PROXY header was rejected.
 package enum ProxyHeaderFault: Int, Hashable, Sendable, CaseIterable {
-    /// Its peer is not among those that are believed.
+    /// The peer's address is not allowed to send PROXY headers.
     case untrustedSource
-    /// It begins with something else.
+    /// The connection starts with something other than a PROXY header.
     case missing
     case malformed
     case tooLong
-    /// It ended within the header.
+    /// The connection closed in the middle of the PROXY header.
     case aborted
-    /// The header took too long.
     case timeout
 
-    /// For metrics and the log.
+    /// The label for this error in metrics and logs.
     package var name: String {
         switch self {
         case .untrustedSource: "untrusted_source"
@@ -51,10 +48,10 @@ package enum ProxyHeaderFault: Int, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// The versions of the protocol; the raw value is the name in files.
+/// A version of the PROXY protocol. The raw value is its name in configuration files.
 package enum ProxyHeaderVersion: String, Hashable, Sendable, CaseIterable {
-    /// A line of text.
+    /// The text format of the PROXY protocol.
     case v1
-    /// Binary.
+    /// The binary format of the PROXY protocol.
     case v2
 }

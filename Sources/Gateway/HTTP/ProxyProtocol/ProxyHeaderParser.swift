@@ -1,11 +1,13 @@
 import Glibc
 import Posix
 
-/// Reads the header at the beginning of a connection. Nothing is remembered between two looks at a growing beginning.
+/// Parses the PROXY header at the start of a connection. The parser is stateless, so call it again with all bytes when
+/// more have arrived.
 package enum ProxyHeaderParser {
-    /// The longest header of version 1, section 2.1.
+    /// The maximum length of a version 1 header (section 2.1 of the PROXY protocol specification).
     private static let longestLine = 107
-    /// Signature, version and command, family and protocol, length: section 2.2.
+    /// The length of the fixed part of a version 2 header: signature, version and command, family and protocol, and
+    /// length (section 2.2 of the PROXY protocol specification).
     private static let fixedBytes = 16
 
     package static func parse(_ bytes: RawSpan) -> ProxyHeaderParse {
@@ -26,7 +28,7 @@ package enum ProxyHeaderParser {
         return count < signature.utf8CodeUnitCount ? .incomplete : parse()
     }
 
-    // Version 1: `PROXY TCP4 192.0.2.7 203.0.113.1 49152 443\r\n`.
+    // A version 1 header is one line, such as `PROXY TCP4 192.0.2.7 203.0.113.1 49152 443` followed by CRLF.
 
     private static func line(_ bytes: RawSpan) -> ProxyHeaderParse {
         var end = 6
@@ -40,7 +42,7 @@ package enum ProxyHeaderParser {
         guard Scan.byte(bytes, end + 1) == .lineFeed else { return .invalid(.malformed) }
         var words = Words(position: 6, end: end)
         guard let family = words.next(bytes) else { return .invalid(.malformed) }
-        // What follows is to be ignored then.
+        // After UNKNOWN, the specification requires the rest of the line to be ignored.
         if isEqual(bytes, family, "UNKNOWN") { return .complete(ProxyHeader(byteCount: end + 2, client: nil)) }
         let kind: Int32
         if isEqual(bytes, family, "TCP4") {
@@ -63,7 +65,7 @@ package enum ProxyHeaderParser {
         return slice.range.allSatisfy { Scan.byte(bytes, $0) == text.utf8Start[$0 - slice.start] }
     }
 
-    /// Of a port: decimal, without leading zeros.
+    /// Parses a decimal port number. Leading zeros are invalid.
     private static func number(_ bytes: RawSpan, _ slice: ByteSlice) -> UInt16? {
         guard slice.count <= 5, slice.count == 1 || Scan.byte(bytes, slice.start) != UInt8(ascii: "0") else {
             return nil
@@ -77,7 +79,6 @@ package enum ProxyHeaderParser {
         return UInt16(exactly: value)
     }
 
-    // Version 2.
 
     private static func binary(_ bytes: RawSpan) -> ProxyHeaderParse {
         guard bytes.byteCount >= fixedBytes else { return .incomplete }
@@ -92,11 +93,12 @@ package enum ProxyHeaderParser {
         let total = fixedBytes + length
         guard total <= ProxyHeader.maximumBytes else { return .invalid(.tooLong) }
         guard bytes.byteCount >= total else { return .incomplete }
-        // What is behind the addresses are extensions, of which none is needed.
+        // The TLV extensions after the addresses are skipped, because the gateway needs none of them.
         return .complete(ProxyHeader(byteCount: total, client: isOwn ? nil : source(bytes, family)))
     }
 
-    /// Of both ends, by the family's number: unspecified, IPv4, IPv6, and Unix sockets.
+    /// Returns the size of the version 2 address block for an address family: 0 is unspecified, 1 is IPv4, 2 is IPv6
+    /// and 3 is Unix.
     private static func addressBytes(_ family: UInt8) -> Int {
         switch family {
         case 1: 12
@@ -125,17 +127,17 @@ package enum ProxyHeaderParser {
     }
 }
 
-/// Words with exactly one space between each two.
+/// Splits a line into tokens that are separated by exactly one space.
 private struct Words {
     var position: Int
     let end: Int
 
-    /// Nil when the next one is empty, or none is left.
+    /// Returns the next token, or nil if that token is empty or none is left.
     mutating func next(_ bytes: RawSpan) -> ByteSlice? {
         let start = position
         while position < end, Scan.byte(bytes, position) != .space { position += 1 }
         let word = ByteSlice(from: min(start, end), to: min(position, end))
-        // Behind the last word, so that a space at the end leaves an empty one.
+        // Advance even past the last token, so that `isAtEnd` is false if the line has a trailing space.
         position += 1
         return word.isEmpty ? nil : word
     }

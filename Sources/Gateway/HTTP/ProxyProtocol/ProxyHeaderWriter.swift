@@ -1,19 +1,19 @@
 import Posix
 
-/// Writes the header of a connection to a backend.
 package enum ProxyHeaderWriter {
-    /// The longest that is written.
     package static let longest = 107
 
-    /// The header of a connection for `client`, which is connected to `server`, an address of ours.
-    /// - Returns: how many bytes were written into `target`, which has room for `longest`.
+    /// Writes the PROXY header for a connection from `client` to the gateway's address `server`. `target` must hold
+    /// `maxBytes`.
+    ///
+    /// - Returns: The number of bytes written.
     package static func write(
         _ version: ProxyHeaderVersion, client: SocketAddress, server: SocketAddress,
         into target: UnsafeMutableRawBufferPointer
     ) -> Int {
         precondition(target.count >= longest, "room for the longest header")
         var output = HeadOutput(target)
-        // A header has one family for both ends; IPv6 can name IPv4 addresses too.
+        // Both addresses must have the same family, so a mixed pair is written as IPv6 with an IPv4-mapped address.
         let isIPv4 = client.ip.isIPv4 && server.ip.isIPv4
         switch version {
         case .v1: writeLine(client, server, isIPv4, &output)
@@ -23,7 +23,7 @@ package enum ProxyHeaderWriter {
         return count
     }
 
-    /// The header of a connection of our own, as health checks make them.
+    /// Returns the PROXY header for a connection that the gateway opens for itself, such as a health check.
     package static func own(_ version: ProxyHeaderVersion) -> [UInt8] {
         switch version {
         case .v1: Array("PROXY UNKNOWN\r\n".utf8)
@@ -53,7 +53,7 @@ package enum ProxyHeaderWriter {
         _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadOutput
     ) {
         output.write("\r\n\r\n\0\r\nQUIT\n")
-        // Version 2, on behalf of a client; TCP over IPv4 or IPv6.
+        // 0x21 means version 2 with the PROXY command. The next byte selects TCP over IPv4 or over IPv6.
         output.write(0x21 as UInt8)
         output.write((isIPv4 ? 0x11 : 0x21) as UInt8)
         output.write(bigEndian: isIPv4 ? 12 : 36 as UInt16)

@@ -1,37 +1,38 @@
 import Posix
 
-/// The number that a request is found again by, and the trace that it belongs to, as they go on to the backend.
+/// The request ID and the W3C trace context that are sent to the backend with a request.
 package struct RequestTrace {
     package enum Identity: Equatable {
-        /// The gateway has nothing to do with request IDs: what came goes on.
+        /// Request IDs are disabled, so the client's field is forwarded like any other.
         case untouched
-        /// The one that came goes on.
+        /// The client's request ID is forwarded.
         case kept(ByteSlice)
-        /// Takes the place of all that came.
+        /// A newly generated ID replaces any request ID that the client sent.
         case made(TraceNumber)
     }
 
-    /// W3C Trace Context, https://www.w3.org/TR/trace-context/.
+    /// Where the forwarded W3C trace context (https://www.w3.org/TR/trace-context/) comes from.
     package enum Context {
-        /// Neither `traceparent` nor `tracestate` go on.
+        /// Neither `traceparent` nor `tracestate` is forwarded.
         case none
-        /// Both go on as they came; the slice is the trace's id.
+        /// `traceparent` and `tracestate` are forwarded unchanged. The slice is the trace ID.
         case passed(ByteSlice)
-        /// A new trace, with the request to the backend as its first span.
+        /// The gateway starts a new trace, whose first span is the request to the backend.
         case made(trace: TraceNumber, span: UInt64, isSampled: Bool)
     }
 
     package var identity: Identity
     package var context: Context
-    /// Nil when request IDs are untouched.
+    /// The name of the request ID field, or nil if request IDs are disabled.
     var field: RequestIDField?
     var addsVia = false
 
-    /// What came goes on but for trace fields.
+    /// Adds nothing to a request and forwards its fields unchanged, except that the trace context fields are dropped.
     package static var none: RequestTrace { RequestTrace(identity: .untouched, context: .none, field: nil) }
 
-    /// Decides for a request that was parsed into `head` and `fields`.
-    /// - Parameter isTrusted: it came from a trusted proxy.
+    /// Chooses the request ID and the trace context for the request that was parsed into `head` and `fields`.
+    ///
+    /// - Parameter isTrusted: True if the request came from a trusted proxy.
     @inline(__always)
     static func decide(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
@@ -73,7 +74,7 @@ package struct RequestTrace {
         case .pass: return .none
         case .create, .restart:
             var number = TraceNumber(high: 0, low: 0)
-            // One number finds the request in all logs.
+            // Reuse the request ID as the trace ID, so that one value finds the request in all logs.
             if case .made(let made) = identity { number = made } else { number = random.number() }
             return .made(trace: number, span: random.span(), isSampled: random.draws(percent: settings.sampledPercent))
         }
@@ -87,18 +88,18 @@ package struct RequestTrace {
         }
     }
 
-    /// Whether a field that came has the ID that goes on.
+    /// Returns whether the given client field holds the request ID that is being preserved.
     @inline(__always)
     func keeps(_ other: HeaderField) -> Bool { identity == .kept(other.value) }
 
-    /// Whether a field that came makes room for what is written here.
+    /// Returns whether the given client field must be dropped in favor of the generated request ID.
     @inline(__always)
     func replaces(_ other: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         guard case .made = identity, let field else { return false }
         return field.matches(source, other.name)
     }
 
-    /// Writes the fields of what was made here.
+    /// Writes the request ID and `traceparent` fields if the gateway generated them.
     @inline(__always)
     func write(to output: inout HeadOutput) {
         if case .made(let number) = identity, let field {
@@ -116,7 +117,7 @@ package struct RequestTrace {
     }
 }
 
-/// 128 bits, never all zero, that are written as 32 hexadecimal digits.
+/// A non-zero 128-bit trace ID or request ID, which is written as 32 hexadecimal digits.
 package struct TraceNumber: Equatable, Sendable {
     package var high: UInt64
     package var low: UInt64
@@ -127,7 +128,8 @@ package struct TraceNumber: Equatable, Sendable {
     }
 }
 
-/// Where a worker's numbers come from. Two generators, so that a number has 128 random bits; they are unique, not secret.
+/// Generates a worker's trace IDs and span IDs. It uses two random generators so that an ID has 128 random bits. The
+/// IDs are unique, but not secret.
 struct TraceRandom {
     private var high: RandomSource
     private var low: RandomSource
@@ -144,7 +146,7 @@ struct TraceRandom {
         return TraceNumber(high: high, low: high | low == 0 ? 1 : low)
     }
 
-    /// Never zero.
+    /// Returns a random span ID, which is never zero.
     @inline(__always)
     mutating func span() -> UInt64 {
         let span = low.next()

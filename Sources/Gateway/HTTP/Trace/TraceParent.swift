@@ -1,11 +1,11 @@
-/// The `traceparent` field: `00-<32 digits: trace>-<16 digits: span>-<2 digits: flags>`, all lower-case hexadecimal.
-/// W3C Trace Context section 3.2; later versions may have more behind a further hyphen.
+/// Parses the `traceparent` field (W3C Trace Context section 3.2): `00-<32-digit trace ID>-<16-digit span ID>-<2-digit
+/// flags>`, in lowercase hexadecimal. Later versions may append more data after another hyphen.
 enum TraceParent {
     private static let length = 55
     private static let longest = 256
     private static let hyphens = (2, 35, 52)
 
-    /// The id of the trace that a request is part of; nil when it does not say so in exactly one valid field.
+    /// Returns the request's trace ID, or nil unless the request has exactly one valid `traceparent` field.
     static func find(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {
@@ -24,7 +24,7 @@ enum TraceParent {
         return found
     }
 
-    /// The part of `value` that is the trace's id; nil when the value is not valid.
+    /// Returns the trace ID within a `traceparent` value, or nil if the value is invalid.
     static func traceID(_ bytes: RawSpan, _ value: ByteSlice) -> ByteSlice? {
         guard length...longest ~= Int(value.count) else { return nil }
         let start = value.start

@@ -1,33 +1,33 @@
-/// How a request gets the number by which it is found again in all logs, and what of W3C Trace Context goes on.
+/// Configures the request ID that identifies a request in all logs, and the handling of W3C Trace Context.
 package struct TracingPolicy: Equatable, Sendable {
-    /// The raw value is the name in files.
+    /// How requests get their ID. The raw value is the name in configuration files.
     package enum RequestID: String, Hashable, Sendable, CaseIterable {
-        /// Every request gets a new one, but for those of trusted proxies, which may bring their own.
+        /// Every request gets a new ID, except that trusted proxies may supply their own.
         case create
-        /// Whoever asks may bring one; the others get a new one.
+        /// Any client may supply a request ID. Requests without one get a new ID.
         case keep
-        /// The field is one like any other.
+        /// The gateway treats the request ID field like any other field.
         case off
     }
 
-    /// The raw value is the name in files.
+    /// How the `traceparent` field is handled. The raw value is the name in configuration files.
     package enum Traceparent: String, Hashable, Sendable, CaseIterable {
-        /// A valid one goes on with its tracestate, another one does not.
+        /// A valid `traceparent` is forwarded together with `tracestate`, and an invalid one is dropped.
         case pass
-        /// The same, and a request without a valid one begins a new trace.
+        /// A valid `traceparent` is forwarded, and a request without one starts a new trace.
         case create
-        /// The same as `create`, but only trusted proxies are believed.
+        /// Every request starts a new trace, unless a trusted proxy supplies a valid `traceparent`.
         case restart
     }
 
     package var requestID: RequestID
-    /// A token of 1 to 64 characters that the gateway has no other use for.
+    /// The name of the request ID field: a token of 1 to 64 characters that the gateway does not use for anything else.
     package var requestIDField: String
     package var traceparent: Traceparent
-    /// The share of new traces that others are asked to record, 0…100.
+    /// The percentage of new traces that are flagged as sampled, from 0 to 100.
     package var sampledPercent: Int
-    /// Requests for backends get a Via field, RFC 9110 section 7.6.3. Many servers compress nothing for proxies, and know
-    /// them by it.
+    /// True if requests to backends get a Via field (RFC 9110 section 7.6.3). Many servers disable compression when
+    /// they see that field.
     package var addsVia: Bool
 
     package init(

@@ -1,4 +1,4 @@
-/// A `TracingPolicy` as the workers see it: plain memory, owned by the `RoutingTable` that holds it.
+/// A `TracingPolicy` compiled for the workers into unmanaged memory, which the containing `RoutingTable` owns.
 struct TracingRules {
     let requestID: TracingPolicy.RequestID
     let field: RequestIDField
@@ -17,9 +17,8 @@ struct TracingRules {
     func deallocate() { field.deallocate() }
 }
 
-/// The name of the field that has the request's ID.
 struct RequestIDField {
-    /// Of an ID that is kept.
+    /// The maximum length of a client-supplied request ID that is preserved.
     static let longestID = 128
 
     private let text: UnsafeBufferPointer<UInt8>
@@ -28,11 +27,11 @@ struct RequestIDField {
 
     func deallocate() { text.deallocate() }
 
-    /// The name with colon and space.
+    /// The field name followed by a colon and a space.
     @inline(__always)
     var line: UnsafeRawBufferPointer { UnsafeRawBufferPointer(text) }
 
-    /// Whether backends take a field of a message for this one: see `KnownField.imitated`.
+    /// Returns whether backends would treat `name` as the request ID field. See `KnownField.classifyLookalike`.
     @inline(__always)
     func matches(_ source: UnsafeRawBufferPointer, _ name: ByteSlice) -> Bool {
         let count = text.count &- 2
@@ -43,8 +42,9 @@ struct RequestIDField {
         return true
     }
 
-    /// The ID that a request came with; nil when there is none that can be kept: exactly one, of 1 to `longestID`
-    /// visible ASCII characters, that Connection does not name, and no other field that backends take for it.
+    /// Returns the client's request ID if it can be preserved, and nil otherwise. There must be exactly one such field
+    /// and no lookalike, Connection must not name it, and its value must be 1 to `maxIDLength` visible ASCII
+    /// characters.
     func given(
         in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {

@@ -1,6 +1,6 @@
-/// Copies the field lines that go on to the next hop.
+/// Copies the field lines that are forwarded to the next hop.
 ///
-/// The lines of a head lie one behind the other, so runs of lines that stay are copied at once.
+/// The lines of a head are contiguous, so each run of forwarded lines takes a single copy.
 enum ForwardedFields {
     @inline(__always)
     static func write(
@@ -19,7 +19,7 @@ enum ForwardedFields {
         output.write(runStart..<end, of: source)
     }
 
-    /// Whether a Connection field names `name`, RFC 9110 section 7.6.1.
+    /// Returns whether a Connection field lists `name`, which makes that field hop-by-hop (RFC 9110 section 7.6.1).
     static func connectionNames(
         _ name: ByteSlice, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
     ) -> Bool {

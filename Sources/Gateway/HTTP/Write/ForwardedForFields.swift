@@ -1,10 +1,11 @@
 import Posix
 
-/// The fields that tell a backend about the client: X-Real-IP, X-Forwarded-For, -Proto and -Host, and Forwarded (RFC 7239).
+/// Writes the fields that tell a backend about the client: X-Real-IP, X-Forwarded-For, X-Forwarded-Proto,
+/// X-Forwarded-Host and Forwarded (RFC 7239).
 ///
-/// What a peer that is not trusted says in them is dropped. Of a trusted one the chosen field is kept and added to,
-/// and the other one is dropped all the same: a client may have written it. X-Real-IP and X-Forwarded-* are always there,
-/// Forwarded where it was in the request, so that a backend never sees one that is not true.
+/// Values from an untrusted peer are dropped. For a trusted peer, the configured field is preserved and extended, and
+/// the other one is still dropped because a client may have written it. X-Real-IP and X-Forwarded-* are always written,
+/// and Forwarded is written if the request had it, so that a backend never sees a forged value.
 enum ForwardedForFields {
     @inline(__always)
     static func write(
@@ -39,7 +40,7 @@ enum ForwardedForFields {
         for index in all.indices { _ = copyLines(of: all[index], head, source, fields, &output) }
     }
 
-    /// Adds the trusted peer to X-Forwarded-For, and keeps what it says of scheme and host.
+    /// Appends the trusted peer to X-Forwarded-For, and preserves the scheme and host that the peer reported.
     private static func continueList(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadOutput
@@ -69,7 +70,8 @@ enum ForwardedForFields {
         output.write("\r\n")
     }
 
-    /// One element for this hop, behind those of a peer that is trusted with this field.
+    /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the peer is trusted for
+    /// this field.
     private static func writeForwarded(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ context: ForwardingContext, _ output: inout HeadOutput
@@ -82,7 +84,7 @@ enum ForwardedForFields {
         output.write(address)
         if !address.isIPv4 { output.write("]\"") }
         if !head.authority.isEmpty {
-            // An authority has neither quotes nor backslashes.
+            // An authority cannot contain quotes or backslashes, so it needs no escaping.
             output.write(";host=\"")
             output.write(head.authority, of: source)
             output.write("\"")
@@ -93,7 +95,7 @@ enum ForwardedForFields {
         }
     }
 
-    /// The values of all lines of a field as one list, with a comma behind each.
+    /// Writes the values of all lines of a field as one list, with a comma after each value.
     private static func copyValues(
         of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadOutput
@@ -104,7 +106,7 @@ enum ForwardedForFields {
         }
     }
 
-    /// Copies the lines of a field; false if there is none.
+    /// Copies all lines of a field. Returns false if there are none.
     private static func copyLines(
         of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ output: inout HeadOutput
@@ -120,7 +122,7 @@ enum ForwardedForFields {
         return isThere
     }
 
-    /// Not empty, and not removed by Connection.
+    /// Returns whether `field` is of the kind `known`, has a value, and is not named in Connection.
     private static func counts(
         _ field: HeaderField, _ known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable

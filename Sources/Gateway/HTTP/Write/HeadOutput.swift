@@ -4,16 +4,17 @@ extension UnsafeRawBufferPointer {
     static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
-/// Bytes of a head on their way into a buffer of the caller. What does not fit is left out and remembered.
+/// Appends the bytes of a message head to a caller-owned buffer. A write that does not fit is skipped and marks the
+/// writer as overflowed.
 struct HeadOutput {
     private let buffer: UnsafeMutableRawBufferPointer
-    /// Of what fitted.
+    /// The number of bytes in the buffer, not counting writes that did not fit.
     private(set) var end = 0
     private var overflowed = false
 
     init(_ buffer: UnsafeMutableRawBufferPointer) { self.buffer = buffer }
 
-    /// The number of bytes written, nil if the buffer was too small.
+    /// The number of bytes written, or nil if the buffer overflowed.
     var count: Int? { overflowed ? nil : end }
 
     @inline(__always)
@@ -32,7 +33,7 @@ struct HeadOutput {
         end &+= bytes.count
     }
 
-    /// Writes a line, or nothing of it.
+    /// Writes a complete `name: value` line, or nothing if the line does not fit.
     @inline(__always)
     mutating func write(field name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         guard let base = buffer.baseAddress, name.count &+ value.count &+ 4 <= buffer.count &- end else {
@@ -84,8 +85,8 @@ struct HeadOutput {
         write(decimal: value, digits: digits)
     }
 
-    /// The last `digits` of `value`, with zeros in front where it has fewer. From the last one on, each is had by a division
-    /// by ten, which the processor does as a multiplication.
+    /// Writes the last `digits` decimal digits of `value`, padded with leading zeros. It works from right to left, so
+    /// that it only divides by the constant ten, which compiles to a multiplication.
     mutating func write(decimal value: UInt64, digits: Int) {
         guard digits <= buffer.count &- end else {
             overflowed = true
@@ -107,7 +108,7 @@ struct HeadOutput {
         write(hexadecimal: number.low)
     }
 
-    /// Sixteen digits.
+    /// Writes `value` as 16 lowercase hexadecimal digits.
     @inline(__always)
     mutating func write(hexadecimal value: UInt64) {
         var digits = (
@@ -117,8 +118,8 @@ struct HeadOutput {
         withUnsafeBytes(of: &digits) { write($0) }
     }
 
-    /// The eight digits of `value` as bytes, the first one in the highest byte: each half byte is given a byte of its
-    /// own, and those above nine get the distance from `9` to `a` on top.
+    /// Converts `value` to eight ASCII hexadecimal digits, with the first digit in the most significant byte. Each
+    /// nibble is spread into its own byte, and those above nine are offset to the letters `a` to `f`.
     @inline(__always)
     private static func hexadecimal(_ value: UInt32) -> UInt64 {
         var bytes = UInt64(value)
@@ -155,7 +156,8 @@ struct HeadOutput {
         }
     }
 
-    /// RFC 5952: lower case, the first longest run of at least two zero groups as `::`.
+    /// Writes an IPv6 address in the canonical form of RFC 5952: lowercase, with the first longest run of two or more
+    /// zero groups shortened to `::`.
     private mutating func write(ipv6 address: IPAddress) {
         let zeros = longestZeroRun(address)
         var index = 0

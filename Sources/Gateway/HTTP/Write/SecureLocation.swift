@@ -1,4 +1,4 @@
-/// The field that says where a request is to be made instead, RFC 9110 section 10.2.2: at the same host and target, by HTTPS.
+/// Writes the Location field (RFC 9110 section 10.2.2) that redirects a request to the same host and target over HTTPS.
 enum SecureLocation {
     private static let standardPort: UInt16 = 443
 

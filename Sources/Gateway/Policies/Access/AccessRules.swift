@@ -1,39 +1,37 @@
 import Posix
 import Synchronization
 
-/// Who may ask for what a route has, and how they show who they are.
+/// The authentication and authorization rules of a route: which credentials it accepts and which consumers may use it.
 struct AccessRules {
-    /// Of a route.
     static let maximumMethods = 8
     static let consumerHeaders = ["X-Consumer-Name", "X-Consumer-Groups"]
-    /// Longer ones are no keys.
     private static let longestKey = 512
-    /// So many of a request are looked at.
+    /// At most this many candidate API keys in one request are looked up.
     private static let mostKeys = 4
 
-    /// Names, and groups as `group:NAME`; empty: every consumer may.
+    /// Consumer names, and groups as `group:NAME`. An empty list allows every consumer.
     private let allowed: UnsafeBufferPointer<UnsafeRawBufferPointer>
-    /// What backends believe of consumers.
+    /// The header fields from which backends learn the consumer's identity. Clients must not be able to set them.
     let statements: FieldNames
-    /// Keys are taken in the fields in which most clients send them.
+    /// Whether API keys are accepted in the conventional fields: `apikey`, `X-API-Key` and `Authorization: Bearer`.
     private let takesKeys: Bool
-    /// The names of others with keys.
+    /// The names of additional header fields that carry API keys, as configured by the route's auth providers.
     private let keyFields: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let takesPasswords: Bool
-    /// Of the auth providers for tokens, which the routing table keeps alive.
+    /// The route's JWT issuers. The references are unretained because the routing table keeps the issuers alive.
     let issuers: UnsafeBufferPointer<Unmanaged<TokenIssuer>>
     private let epochs: UnsafeBufferPointer<UnsafeMutablePointer<Atomic<UInt64>>>
-    /// Asks somebody else where nothing else tells who asks.
+    /// The external authentication server that decides if no other credential identifies the client.
     let forward: UnsafePointer<ForwardRules>?
-    /// What clients are told who have not shown who they are: whole lines.
+    /// The complete `WWW-Authenticate` field lines for a 401 response.
     let challenge: UnsafeRawBufferPointer
-    /// The same for those who have shown a token that is not valid, RFC 6750 section 3.
+    /// The `WWW-Authenticate` field lines for a client that presented an invalid bearer token (RFC 6750 section 3).
     let tokenChallenge: UnsafeRawBufferPointer
 
     /// - Parameters:
-    ///   - providers: all that there are.
-    ///   - issuers: of those for tokens, by their names.
-    ///   - forwardTarget: where the one is asked that decides, within the targets of the table.
+    ///   - providers: All configured auth providers, not only those of this route.
+    ///   - issuers: The JWT issuers, by auth provider name.
+    ///   - forwardTarget: The index of the forward-auth upstream in `RoutingTable.targets`.
     init(
         _ behavior: RouteBehavior, _ providers: [AuthProvider], _ issuers: [String: TokenIssuer],
         forwardTarget: Int32, in memory: PlanMemory
@@ -71,12 +69,12 @@ struct AccessRules {
         tokenChallenge = memory.copy(tokenLines.map { "WWW-Authenticate: \($0)\r\n" }.joined())
     }
 
-    /// The headers that may carry a credential, in lower case.
+    /// The lowercase names of the header fields that may carry a credential.
     var credentialHeaders: [[UInt8]] {
         ["authorization", "apikey", "x-api-key"].map { Array($0.utf8) } + keyFields.map { $0.map(\.lowercased) }
     }
 
-    /// A bearer token, and where it stands among the fields.
+    /// Returns the request's bearer token and the index of the `Authorization` field that carries it.
     func token(
         in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> (field: Int, text: UnsafeRawBufferPointer)? {
@@ -89,10 +87,12 @@ struct AccessRules {
         return nil
     }
 
-    /// Whether a token that was verified in this epoch of an issuer is valid for the route.
+    /// Whether `epoch` is the current epoch of one of the route's JWT issuers, so that a token verified in it is still
+    /// valid.
     func believes(_ epoch: UInt64) -> Bool { epochs.contains { $0.pointee.load(ordering: .acquiring) == epoch } }
 
-    /// Whose key the request has. The field with it does not go on.
+    /// Returns the consumer whose API key the request carries, and drops the field with the key so that it is not
+    /// forwarded.
     func consumer(
         of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         among consumers: ConsumerIndex
@@ -131,7 +131,8 @@ struct AccessRules {
         }
     }
 
-    /// Tells backends who asks. What clients say of that does not go on, in whatever spelling.
+    /// Adds the fields that tell the backend who the consumer is, and drops any that the client sent, in whatever
+    /// spelling.
     func introduce(
         _ consumer: UnsafePointer<KnownConsumer>, of head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable, to edits: inout RequestEdits
@@ -142,7 +143,8 @@ struct AccessRules {
 }
 
 extension UnsafeRawBufferPointer {
-    /// What the value of an Authorization field has behind a scheme and its space; nil for another scheme.
+    /// Returns the part of an `Authorization` value after `scheme`, which includes the trailing space, or nil for
+    /// another scheme.
     func credentials(in value: ByteSlice, behind scheme: StaticString) -> UnsafeRawBufferPointer? {
         let start = ByteSlice(offset: value.start, count: Swift.min(Int(value.count), scheme.utf8CodeUnitCount))
         guard equals(start, scheme) else { return nil }

@@ -1,7 +1,8 @@
 import Posix
 import TLS
 
-/// The consumers as workers look them up, made anew when one has changed. Routing tables keep it alive.
+/// An immutable snapshot of all consumers for lookups by workers. It is rebuilt whenever a consumer changes, and
+/// routing tables keep it alive.
 package final class ConsumerDirectory: @unchecked Sendable {
     let index: ConsumerIndex
     private let memory = PlanMemory()
@@ -11,25 +12,25 @@ package final class ConsumerDirectory: @unchecked Sendable {
     package init(_ consumers: Consumers) { index = ConsumerIndex(consumers, in: memory) }
 }
 
-/// One consumer in plain memory.
+/// A consumer or other authenticated identity in arena memory, which workers can read without reference counting.
 struct KnownConsumer {
     let name: UnsafeRawBufferPointer
-    /// As routes name them: `group:NAME`.
+    /// The consumer's groups in the form that routes use: `group:NAME`.
     let groups: UnsafeBufferPointer<UnsafeRawBufferPointer>
-    /// The header lines for backends.
+    /// The field lines, such as `X-Consumer-Name`, that identify the consumer to backends.
     let lines: UnsafeRawBufferPointer
     let hash: UInt64
-    /// What the cluster has of the password; empty without one.
+    /// The encoded password hash from the replicated state, or empty if the consumer has no password.
     let password: UnsafeRawBufferPointer
     let passwordDigest: SecretDigest
 
-    /// - Parameter more: lines for backends beside those of each consumer.
+    /// - Parameter extraLines: Field lines for backends in addition to `X-Consumer-Name` and `X-Consumer-Groups`.
     private init(
         _ name: String, groups: [String], password: PasswordHash? = nil, more: String = "", in memory: PlanMemory
     ) {
         self.name = memory.copy(name)
         self.groups = memory.copy(groups.map { memory.copy("group:\($0)") })
-        // Backends would take one with a comma for two.
+        // Backends would parse a group name that contains a comma as two groups.
         let told = groups.filter { !$0.utf8.contains(UInt8(ascii: ",")) }
         let groupLine = told.isEmpty ? "" : "X-Consumer-Groups: \(told.joined(separator: ", "))\r\n"
         lines = memory.copy("X-Consumer-Name: \(name)\r\n\(groupLine)\(more)")
@@ -42,24 +43,25 @@ struct KnownConsumer {
         self.init(name, groups: consumer.groups, password: consumer.password, in: memory)
     }
 
-    /// Who shows a token.
+    /// Creates the consumer for an identity that a JWT or a forward-auth server has established.
     init(_ identity: TokenIdentity, in memory: PlanMemory) {
         self.init(identity.name, groups: identity.groups, more: identity.lines, in: memory)
     }
 }
 
-/// Finds consumers by what they show, in plain memory of a `ConsumerDirectory`.
+/// Hash tables that find a consumer by API key or by name. A `ConsumerDirectory` owns their memory.
 struct ConsumerIndex {
     private struct Place {
         var digest: SecretDigest
-        /// Among the consumers; -1 where the place is free.
+        /// An index into `consumers`, or -1 if the slot is empty.
         var consumer: Int32
     }
 
     private let consumers: UnsafeBufferPointer<KnownConsumer>
-    /// By the digest, which is as good as random. At least half of them are free, unless there is none.
+    /// An open-addressing table of API keys, indexed directly by their uniformly distributed digests. It is at most
+    /// half full, and has no slots if there are no keys.
     private let places: UnsafeBufferPointer<Place>
-    /// Consumers by the hashes of their names; -1 where the place is free.
+    /// An open-addressing table of indices into `consumers`, by the hash of the name. Empty slots hold -1.
     private let names: UnsafeBufferPointer<Int32>
 
     fileprivate init(_ consumers: Consumers, in memory: PlanMemory) {

@@ -1,16 +1,16 @@
 import Posix
 
-/// Which clients a route serves. Of the networks that have a client's address the narrowest counts, in whatever order and list
-/// they are; of two equal ones that which is denied.
+/// A route's allow and deny lists of client networks. The longest matching prefix decides, regardless of order; if a
+/// network is in both lists, deny wins.
 struct AddressRules {
     private struct Rule {
         var network: IPNetwork
         var isAllowed: Bool
     }
 
-    /// The narrowest first.
+    /// The rules, sorted by descending prefix length.
     private let rules: UnsafeBufferPointer<Rule>
-    /// What becomes of all others.
+    /// Whether a client that matches no rule is allowed.
     private let allowsOthers: Bool
 
     init(allow: [IPNetwork], deny: [IPNetwork], in memory: PlanMemory) {

@@ -1,12 +1,13 @@
-/// The form in which a client is told what the gateway itself has to say.
+/// The body format of a response that the gateway generates itself.
 enum AnswerForm: UInt8 {
     case text, html, json
-    /// As the status of a gRPC call, in the head of an answer without a body.
+    /// A gRPC status in the response head, without a body (Trailers-Only).
     case call
 
-    /// What a request asks for: the best of these forms by its Accept fields (RFC 9110 section 12.5.1), the first among equals.
-    /// Text for those who take anything, as programs and command lines do.
-    /// - Parameter head: as it came, or as it goes to a backend.
+    /// Chooses the format that the request's `Accept` fields prefer (RFC 9110 section 12.5.1); the first listed wins a
+    /// tie. Clients that accept anything, such as command-line tools, get plain text.
+    ///
+    /// - Parameter head: The request head, either as received or as written for a backend.
     static func accepted(inHead head: UnsafeRawBufferPointer) -> AnswerForm {
         if values(of: "content-type:", in: head).contains(where: { GRPCCall.isType($0, of: head) }) { return .call }
         var best = (form: AnswerForm.text, quality: 0)

@@ -1,4 +1,4 @@
-/// A body of the operator's own with its type, in plain memory.
+/// A compiled template for a response body that the operator has configured, together with its content type.
 struct AnswerText {
     let type: UnsafeRawBufferPointer
     private let body: CompiledText
@@ -15,7 +15,7 @@ struct AnswerText {
     func write(_ facts: RequestFacts?, to output: inout HeadOutput) { body.write(facts, as: form, to: &output) }
 }
 
-/// The error pages of a route in plain memory.
+/// The compiled custom error pages of a route.
 struct ErrorPages {
     private struct Page {
         var statuses: ClosedRange<UInt16>
@@ -36,10 +36,10 @@ struct ErrorPages {
 
     var areFixed: Bool { pages.allSatisfy(\.text.isFixed) }
 
-    /// The page for an answer with this status, nil when it has none.
+    /// Returns the error page for a status code, or nil if none is configured.
     func page(for status: UInt16) -> AnswerText? { pages.first { $0.statuses.contains(status) }?.text }
 
-    /// Whether a backend's answer with this status makes room for the page.
+    /// Whether a backend's response with this status is replaced by an error page.
     func replaceBackends(answer status: UInt16) -> Bool {
         pages.first { $0.statuses.contains(status) }?.replacesBackends ?? false
     }

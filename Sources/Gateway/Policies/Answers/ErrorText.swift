@@ -1,13 +1,13 @@
-/// What the gateway says by itself: a status and one line of text that says why.
+/// The built-in body of an error response from the gateway: the status and a one-line reason.
 struct ErrorText {
-    /// Longer details are cut.
+    /// A longer `detail` is truncated to this many bytes.
     private static let maximumDetailBytes = 512
 
     let status: UInt16
     let reason: StaticString
-    /// UTF-8, which upstream or how many backends; may be empty.
+    /// Optional UTF-8 text that follows the reason, such as the upstream's name or a number of backends.
     let detail: UnsafeRawBufferPointer
-    /// By which it is found in the logs; empty where it has none.
+    /// The ID under which the request appears in the logs, or empty if it has none.
     let requestID: UnsafeRawBufferPointer
 
     init(
@@ -51,7 +51,7 @@ struct ErrorText {
             }
             output.write("</html>\n")
         case .json:
-            // RFC 9457: the title of about:blank is the status's phrase.
+            // With the problem type `about:blank`, the title is the status code's reason phrase (RFC 9457).
             output.write("{\"type\":\"about:blank\",\"title\":\"")
             output.write(StatusPhrase.of(status))
             output.write("\",\"status\":")

@@ -1,11 +1,12 @@
-/// The lines of a valid head, up to the empty one. For questions that few requests ask, so that no parser keeps the answers.
+/// Iterates over the lines of a valid HTTP head, up to the empty line. It serves rare lookups whose results the parser
+/// does not record.
 struct HeadLines: Sequence, IteratorProtocol {
     private let head: UnsafeRawBufferPointer
     private var start = 0
 
     init(_ head: UnsafeRawBufferPointer) { self.head = head }
 
-    /// Without the line's end.
+    /// Returns the next line without its CRLF.
     mutating func next() -> ByteSlice? {
         guard start < head.count, let end = head[start...].firstIndex(of: .lineFeed), end > start + 1 else {
             return nil
@@ -14,7 +15,7 @@ struct HeadLines: Sequence, IteratorProtocol {
         return ByteSlice(from: start, to: end - 1)
     }
 
-    /// Calls `body` with each value of a field, without the white space around it. `name` has no colon.
+    /// Calls `body` with each value of a field, trimmed of whitespace. `name` must not include the colon.
     static func forEachValue(
         of name: UnsafeRawBufferPointer, in head: UnsafeRawBufferPointer, _ body: (ByteSlice) -> Void
     ) {
@@ -26,7 +27,7 @@ struct HeadLines: Sequence, IteratorProtocol {
         }
     }
 
-    /// The values of a field, without white space in front. `name` has its colon.
+    /// Returns the values of a field without leading whitespace. `name` must include the colon.
     static func values(of name: UnsafeRawBufferPointer, in head: UnsafeRawBufferPointer) -> some Sequence<ByteSlice> {
         HeadLines(head).lazy.compactMap { line in
             guard line.count > name.count, head.equals(line.start..<line.start + name.count, name) else { return nil }

@@ -1,10 +1,11 @@
-/// What a route answers by itself, in plain memory.
+/// The compiled redirect or fixed response of a route that responds without a backend.
 enum RouteAnswer {
     case redirect(UInt16, CompiledText)
-    /// Without a text it is the gateway's own for an error, and nothing for another status.
+    /// A configured status and body. If the body is nil, an error status gets the built-in error body and any other
+    /// status gets none.
     case given(UInt16, AnswerText?)
 
-    /// Nil when a backend answers.
+    /// Returns nil if the route forwards its requests to an upstream.
     init?(_ action: RouteAction, in memory: PlanMemory) {
         switch action {
         case .upstream, .split: return nil
@@ -16,7 +17,6 @@ enum RouteAnswer {
         }
     }
 
-    /// For the exchange.
     var outcome: ExchangeAnswer {
         switch self {
         case .redirect(let status, _): .redirected(status)

@@ -1,14 +1,15 @@
 import Posix
 
-/// A `CORSPolicy` in plain memory.
+/// The compiled form of a route's `CORSPolicy`, which writes the CORS fields of responses.
 struct CORSRules {
     private struct Origin {
         var scheme: UnsafeRawBufferPointer
-        /// Behind the name that may stand for the wildcard; the whole origin where there is none.
+        /// The part of the pattern after the wildcard, or the whole origin if there is no wildcard.
         var end: UnsafeRawBufferPointer
         var isWildcard: Bool
 
-        /// Of the part that a wildcard stands for, nothing may end a host.
+        /// Whether `origin` matches the pattern. A wildcard matches only unreserved characters, so it cannot cover a
+        /// delimiter that ends the host.
         func takes(_ origin: UnsafeRawBufferPointer) -> Bool {
             guard isWildcard else { return origin.count == end.count && origin.equals(0..<end.count, end) }
             let rest = origin.count - end.count
@@ -18,15 +19,15 @@ struct CORSRules {
         }
     }
 
-    /// Nil: any.
+    /// The allowed origins, or nil if any origin is allowed.
     private let origins: UnsafeBufferPointer<Origin>?
     private let methods: UnsafeRawBufferPointer?
     private let headers: UnsafeRawBufferPointer?
-    /// Whole lines, each for the answers that have them.
+    /// The complete `Access-Control-Allow-Credentials` field line, or empty if credentials are not allowed.
     private let credentials: UnsafeRawBufferPointer
     private let exposed: UnsafeRawBufferPointer
     private let maximumAge: UnsafeRawBufferPointer
-    /// What backends say of the matter does not count.
+    /// The CORS response fields that the gateway sets itself and therefore strips from backend responses.
     private let replaced: FieldNames
 
     init(_ policy: CORSPolicy, in memory: PlanMemory) {
@@ -56,25 +57,25 @@ struct CORSRules {
             ], in: memory)
     }
 
-    /// Whether pages of this origin may ask.
     func allow(_ origin: UnsafeRawBufferPointer) -> Bool {
         guard let origins else { return true }
         return origins.contains { $0.takes(origin) }
     }
 
-    /// Writes what every answer has, errors among them: without these fields a browser hides what happened.
+    /// Writes the CORS fields that every response needs. Error responses need them too, or the browser hides the error
+    /// from the page.
     func write(to origin: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
         writeOrigin(origin, &output)
         if !origin.isEmpty, allow(origin) { output.write(exposed) }
     }
 
-    /// Keeps a backend's own fields from going on.
+    /// Drops the backend's own CORS fields from its response.
     func drop(from fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer) {
         replaced.drop(from: fields, count: count, of: source)
     }
 
-    /// Writes what answers a preflight from an origin that may ask. Where the policy names no methods or headers, those that
-    /// are asked for are allowed.
+    /// Writes the fields of a preflight response for an allowed origin. If the policy lists no methods or no headers,
+    /// the requested ones are allowed.
     func writePreflight(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, method: ByteSlice,
         to output: inout HeadOutput
@@ -94,7 +95,8 @@ struct CORSRules {
         }
     }
 
-    /// Caches keep one answer for all origins only where it is the same for all.
+    /// Writes `Access-Control-Allow-Origin`. Unless its value is `*` for everyone, this adds `Vary: Origin` so that
+    /// caches keep origins apart.
     private func writeOrigin(_ origin: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
         guard origins != nil || !credentials.isEmpty else { return output.write("Access-Control-Allow-Origin: *\r\n") }
         output.write("Vary: Origin\r\n")

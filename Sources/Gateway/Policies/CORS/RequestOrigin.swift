@@ -1,13 +1,14 @@
-/// What browsers say of the page that asks (Fetch Standard, "CORS protocol").
+/// Reads the request fields of the CORS protocol (Fetch Standard).
 enum RequestOrigin {
-    /// The value of the Origin field; empty where there is none, or several.
+    /// Returns the value of the `Origin` field, or an empty slice if the request has none or more than one.
     static func find(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice {
         value("origin", head, source, fields) ?? .empty
     }
 
-    /// The method that a preflight announces; nil for all other requests, such as OPTIONS with a body.
+    /// Returns the `Access-Control-Request-Method` of a preflight request, or nil for any other request, including
+    /// OPTIONS with a body.
     static func announcedMethod(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ByteSlice? {

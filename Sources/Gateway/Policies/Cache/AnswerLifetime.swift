@@ -1,15 +1,14 @@
 import Posix
 
-/// For how long an answer may be used for others than the one who asked for it. In seconds.
+/// How long a cached response may be reused (RFC 9111 section 4.2). All values are in seconds.
 package struct AnswerLifetime: Equatable {
-    /// Its age when it came.
+    /// The age of the response when it arrived.
     var initialAge: Int64
-    /// Up to this age it is fresh.
     var fresh: Int64
-    /// For which it may be used after that, while the backend is asked, and when that fails.
+    /// How long the response may be served stale while it is being revalidated (RFC 5861 section 3).
     var whileRevalidating: Int64 = 0
     var ifError: Int64 = 0
-    /// Those may have it, too, who say who they are.
+    /// Whether the response has `public` or `s-maxage`, so that it may also be served to requests with credentials.
     var isShared: Bool
 
     package init(initialAge: Int64 = 0, fresh: Int64 = 0, isShared: Bool = false) {
@@ -18,12 +17,13 @@ package struct AnswerLifetime: Equatable {
         self.isShared = isShared
     }
 
-    /// Decides whether an answer may be kept, RFC 9111 sections 3 and 4.2. Nil: it may not, or is stale already.
+    /// Decides whether a response may be stored, and for how long (RFC 9111 sections 3 and 4.2).
     ///
     /// - Parameters:
-    ///   - isPersonal: the request said who asks.
-    ///   - standard: for which answers are fresh that do not say.
-    ///   - now: in seconds since 1970.
+    ///   - hasCredentials: Whether the request identified its client.
+    ///   - defaultLifetime: The freshness lifetime of a response that does not state one.
+    ///   - now: The current time in seconds since the Unix epoch.
+    /// - Returns: Nil if the response must not be stored or is already stale.
     static func of(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         isPersonal: Bool,
@@ -52,7 +52,7 @@ package struct AnswerLifetime: Equatable {
             case _: break
             }
         }
-        // RFC 9213: a field for caches like this one counts in place of those for all.
+        // `CDN-Cache-Control` targets caches like this one and overrides `Cache-Control` and `Expires` (RFC 9213).
         let directives = isTargeted ? targeted : general
         let isShared = directives.isPublic || directives.sharedMaximumAge != nil
         guard !directives.forbidsStoring, !directives.needsValidation, isShared || !isPersonal else {
@@ -74,7 +74,8 @@ package struct AnswerLifetime: Equatable {
         HTTPDate.seconds(in: UnsafeRawBufferPointer(rebasing: source[field.value.range]))
     }
 
-    /// Whether an answer with this status may be kept without saying so, RFC 9110 section 15.1.
+    /// Whether a response with this status may be cached without explicit freshness information (RFC 9110 section
+    /// 15.1).
     private static func isFinal(_ status: UInt16) -> Bool {
         switch status {
         case 200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501: true

@@ -1,28 +1,30 @@
 import Posix
 
-/// What is known of one address.
+/// The cache entry for one URL: its stored variants and the fills that are in flight.
 final class StoredResource: @unchecked Sendable {
-    /// Of one resource; the oldest are dropped.
+    /// The maximum number of responses stored for one URL. The oldest is evicted first.
     private static let mostAnswers = 32
 
     let key: [UInt8]
     let hash: UInt64
     let path: [UInt8]
     let host: [UInt8]
-    /// The newest first.
+    /// The stored variants, newest first.
     private(set) var answers: [StoredAnswer] = []
     fileprivate(set) var fillings: [Filling] = []
-    /// Its answers can not be kept, so that until then nobody waits for them. The same for those who say who they are.
+    /// Until this time, requests bypass the cache lock because the last response was not cacheable (hit-for-pass).
+    /// Requests with credentials have a separate deadline.
     fileprivate var passedUntil = Instant.zero
     fileprivate var passedUntilForPersons = Instant.zero
-    /// The backend has failed, so that until then stale answers stand in without a question.
+    /// Until this time, stale responses are served without contacting the backend, because it has just failed.
     fileprivate var failedUntil = Instant.zero
-    /// Answers of it were kept, so that it is worth asking another node for them.
+    /// Whether a response for this URL has ever been stored, which makes a peer fetch worthwhile.
     fileprivate var wasKept = false
-    /// Until then no other node is asked: it has just brought an answer that some have no use for, or none, or it has missed a change.
+    /// Until this time, misses skip the owning peer: its last fetch failed or returned a variant that some requests
+    /// cannot use, or it has missed an invalidation.
     fileprivate var fetchedHereUntil = Instant.zero
     fileprivate var latestUse = Instant.zero
-    /// Among those of its shelf.
+    /// The resource's position in its shard's `resourceList`.
     fileprivate var place = 0
 
     fileprivate init(_ question: CacheQuestion) {
@@ -45,19 +47,18 @@ final class StoredResource: @unchecked Sendable {
 
     fileprivate func removeAnswers(where isPurged: (StoredAnswer) -> Bool) {
         answers.removeAll(where: isPurged)
-        // Nobody knows yet what they bring.
+        // Invalidate all fills in flight too, because it is not yet known whether the purge applies to their responses.
         for filling in fillings { filling.isVoid = true }
     }
 }
 
-/// A part of the cache, under a lock of its own.
+/// One shard of the response cache, with its own lock.
 struct AnswerShelf: @unchecked Sendable {
     private var resources: [UInt64: StoredResource] = [:]
     private var places: [StoredResource] = []
     private(set) var answerCount = 0
     private(set) var byteCount = 0
 
-    // Asking.
 
     mutating func ask(
         _ question: CacheQuestion, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, at now: Instant
@@ -75,7 +76,7 @@ struct AnswerShelf: @unchecked Sendable {
             }
             return .answer(stale)
         }
-        // Who says who they are wait only for what all may have.
+        // A request with credentials waits for another request's fill only if the response is known to be shareable.
         if !question.isPersonal || known != nil,
             let filling = filling(in: resource, for: question, &headers, fields, at: now)
         {
@@ -91,7 +92,8 @@ struct AnswerShelf: @unchecked Sendable {
         return node.map { .ask(filling, known, node: $0) } ?? .fetch(filling, known)
     }
 
-    /// The node that is to bring the answer; nil: the request goes to the backend.
+    /// Returns the index in `CacheOwners` of the node that should fetch the response, or nil if the request goes to the
+    /// backend.
     private func node(
         for question: CacheQuestion, of resource: StoredResource, _ stale: StoredAnswer?, at now: Instant
     ) -> Int? {
@@ -101,12 +103,14 @@ struct AnswerShelf: @unchecked Sendable {
         {
             return owner
         }
-        // This node asks itself, so that the client does not have to wait.
+        // For stale-while-revalidate, this node sends the peer fetch to itself, so that the client does not have to
+        // wait.
         guard stale?.servesWhileRevalidated(at: now) == true else { return nil }
         return question.owners.own(listener: question.listener, at: now)
     }
 
-    /// Nil if there is none, and none is to be made, or the place is that of another one.
+    /// Finds or creates the entry for a lookup. Returns nil on a hash collision, or if there is no entry and the
+    /// request cannot fill the cache.
     private mutating func resource(for question: CacheQuestion) -> StoredResource? {
         if let known = resources[question.hash] {
             return known.key.withUnsafeBytes { $0.isExactly(question.key) } ? known : nil
@@ -141,21 +145,22 @@ struct AnswerShelf: @unchecked Sendable {
         _ fields: borrowing FieldTable, at now: Instant
     ) -> Filling? {
         for filling in resource.fillings where !filling.isPersonal && !filling.isVoid && now < filling.overdueAt {
-            // Two nodes that see the cluster differently would wait for each other.
+            // A peer's request must not wait for another peer fetch: two nodes that disagree about the owner would
+            // deadlock.
             if question.isNodes, filling.isElsewhere { continue }
             if filling.mayServe(question, &headers, fields) { return filling }
         }
         return nil
     }
 
-    // Filling.
 
-    /// Ends a request for an answer, which is kept if there is one.
+    /// Ends a cache fill and stores its response, if there is one.
+    ///
     /// - Parameters:
-    ///   - pause: for which others are not to wait for such an answer.
-    ///   - isFailure: the backend has failed.
-    ///   - solitude: for which no other node is to be asked for it.
-    /// - Returns: those who have waited.
+    ///   - passDuration: How long later requests bypass the cache lock if there is no response to store.
+    ///   - backendFailed: Whether the backend failed, which enables stale-if-error for `passDuration`.
+    ///   - skipPeersDuration: How long misses for this URL skip the peer fetch.
+    /// - Returns: The requests that were waiting for the fill.
     mutating func end(
         _ filling: Filling, with answer: StoredAnswer?, pause: Nanoseconds, isFailure: Bool, solitude: Nanoseconds,
         at now: Instant
@@ -167,7 +172,7 @@ struct AnswerShelf: @unchecked Sendable {
         if resources[resource.hash] === resource {
             if let answer, !filling.isVoid {
                 change(resource) { $0.put(answer) }
-                // Overdue requests would store an older response.
+                // Fills that started at least a lock timeout earlier would overwrite this response with an older one.
                 for other in resource.fillings where other.overdueAt + Filling.patience <= filling.overdueAt {
                     other.isVoid = true
                 }
@@ -188,11 +193,11 @@ struct AnswerShelf: @unchecked Sendable {
         answerCount += resource.answers.count - count
     }
 
-    // Forgetting.
 
     mutating func forget(_ hash: UInt64, _ key: UnsafeRawBufferPointer, at now: Instant) {
         guard let resource = resources[hash], key.elementsEqual(resource.key) else { return }
-        // Other nodes have not seen the change, and keep for so long what was there before it.
+        // Peers have not seen this invalidation and may serve the old response until it expires, so skip them for that
+        // long.
         let longest = resource.answers.map(\.lifetime.fresh).max() ?? 0
         resource.fetchedHereUntil = max(resource.fetchedHereUntil, now + .seconds(UInt64(longest)))
         (resource.passedUntil, resource.passedUntilForPersons) = (.zero, .zero)
@@ -211,7 +216,7 @@ struct AnswerShelf: @unchecked Sendable {
 
     mutating func purge(_ purge: CachePurge) {
         var prefix: [UInt8] = []
-        // Resources have their paths in the normal form.
+        // Cached resources store normalized paths, so normalize the prefix too.
         if case .path(let path, _) = purge, !path.isEmpty { prefix = PathNormalizer.normalForm(of: path) }
         if prefix.last == .slash { prefix.removeLast() }
         for resource in places.reversed() {
@@ -221,7 +226,7 @@ struct AnswerShelf: @unchecked Sendable {
                 guard resource.isBelow(prefix), host.map({ resource.host.elementsEqual($0.utf8) }) ?? true else {
                     break
                 }
-                // What was kept is known to be worth keeping, until the next purge.
+                // Keep an emptied entry until the next purge, because it records that the URL is cacheable.
                 if resource.answers.isEmpty, resource.fillings.isEmpty {
                     remove(resource)
                 } else {
@@ -232,7 +237,7 @@ struct AnswerShelf: @unchecked Sendable {
         }
     }
 
-    /// Of some resources, forgets the one that nobody has asked for for the longest time. False when there is none.
+    /// Evicts the least recently used of five randomly sampled resources. Returns false if the shard is empty.
     mutating func dropOne(_ random: UInt64) -> Bool {
         guard !places.isEmpty else { return false }
         var (chosen, random) = (places[Int(random % UInt64(places.count))], random)
@@ -247,7 +252,7 @@ struct AnswerShelf: @unchecked Sendable {
 }
 
 extension StoredResource {
-    /// Whether a path leads to it, in whole segments.
+    /// Whether the resource's path starts with `prefix` at a segment boundary.
     fileprivate func isBelow(_ prefix: [UInt8]) -> Bool {
         guard path.starts(with: prefix) else { return false }
         return path.count == prefix.count || path[prefix.count] == UInt8(ascii: "/")

@@ -1,26 +1,26 @@
 import Posix
 import Synchronization
 
-/// The answers that a node keeps for others, in bounded memory that all workers share.
+/// A node's HTTP response cache (RFC 9111). Its memory is bounded, and all workers share it.
 package final class AnswerStore: @unchecked Sendable {
     private static let shelfCount = 64
     package static let standardBytes = 256 << 20
 
     private let shelves: UnsafeMutablePointer<Mutex<AnswerShelf>>
-    /// Of all shelves together, as of their last change.
+    /// The total size of all shards, as of each shard's last change.
     private let held = Atomic<Int>(0)
-    /// Of answers that are on their way.
+    /// The total size of the response bodies that are still being received.
     private let drafted = Atomic<Int>(0)
     private let seed: UInt64
     private let cursor = Atomic<UInt64>(0)
-    /// Of the cluster: those that this node knows, and those that it has carried out.
+    /// The number of cluster-wide purges that this node knows of, including any that it has not finished applying.
     private let knownPurges = Atomic<UInt64>(0)
     private let donePurges = Atomic<UInt64>(0)
     let limit: Int
 
     /// - Parameters:
-    ///   - limit: of memory in bytes.
-    ///   - seed: for the hashes of keys.
+    ///   - memoryLimit: The size of the cache in bytes.
+    ///   - seed: The secret seed for hashing cache keys.
     package init(limit: Int = AnswerStore.standardBytes, seed: UInt64 = .random(in: 0 ... .max)) {
         self.limit = limit
         self.seed = seed
@@ -41,7 +41,7 @@ package final class AnswerStore: @unchecked Sendable {
         (0..<Self.shelfCount).reduce(0) { $0 + shelves[$1].withLock { $0.answerCount } }
     }
 
-    /// Of a key. Outsiders can not know which keys share one.
+    /// Hashes a cache key with a secret seed, so that clients cannot construct collisions.
     package func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.hash(key, key: seed) }
 
     private func onShelf<Result: Sendable>(of hash: UInt64, _ body: (inout AnswerShelf) -> Result)
@@ -63,7 +63,8 @@ package final class AnswerStore: @unchecked Sendable {
         return reply
     }
 
-    /// See `AnswerShelf.end`.
+    /// Ends a cache fill and returns the requests that were waiting for it. `CacheShard.finish` describes the
+    /// parameters.
     package func end(
         _ filling: Filling, with answer: StoredAnswer? = nil, pause: Nanoseconds = .zero, isFailure: Bool = false,
         solitude: Nanoseconds = .zero, at now: Instant
@@ -77,7 +78,8 @@ package final class AnswerStore: @unchecked Sendable {
         return waiters
     }
 
-    /// Counts the memory of an answer that is on its way. False if all of them have taken half of what there is.
+    /// Accounts for the memory that a fill's body now uses. Returns false if all fills together exceed half of the
+    /// cache's memory limit.
     func hasRoom(for filling: Filling) -> Bool {
         let bytes = filling.draft?.body.capacity ?? 0
         let total = drafted.add(bytes - filling.countedBytes, ordering: .relaxed).newValue
@@ -85,7 +87,7 @@ package final class AnswerStore: @unchecked Sendable {
         return total <= limit / 2
     }
 
-    /// The resource has changed.
+    /// Removes the cached responses for a URL whose resource has changed (RFC 9111 section 4.4).
     package func forget(_ key: UnsafeRawBufferPointer, at now: Instant) {
         let hash = hash(key)
         onShelf(of: hash) { $0.forget(hash, key, at: now) }
@@ -95,21 +97,23 @@ package final class AnswerStore: @unchecked Sendable {
         for shelf in 0..<Self.shelfCount { onShelf(of: UInt64(shelf)) { $0.purge(purge) } }
     }
 
-    /// Carries out what the cluster has purged.
-    /// - Parameter count: of all purges of the cluster, these included.
+    /// Applies purges from the replicated log to this node's cache.
+    ///
+    /// - Parameter count: The total number of purges in the cluster so far, including these.
     package func carryOut(_ purges: [CachePurge], count: UInt64) {
-        // Whoever asks another node from now on has to get what is newer.
+        // Publish the count first, so that any peer fetch that starts from now on demands a response from after these
+        // purges.
         knownPurges.store(count, ordering: .sequentiallyConsistent)
         for one in purges { purge(one) }
         donePurges.store(count, ordering: .sequentiallyConsistent)
     }
 
-    /// What another node has to bring for a request.
+    /// Returns the conditions that a peer must meet to serve a fetch from this node.
     func task(in scope: UInt64) -> OwnersTask {
         OwnersTask(scope: scope, purges: knownPurges.load(ordering: .sequentiallyConsistent))
     }
 
-    /// Whether this node can bring that to another one: it has not carried out fewer purges.
+    /// Whether this node may serve a peer's fetch: it computes the same scope and has applied at least as many purges.
     func suits(_ task: OwnersTask, in scope: UInt64) -> Bool {
         task.scope == scope && task.purges <= donePurges.load(ordering: .sequentiallyConsistent)
     }

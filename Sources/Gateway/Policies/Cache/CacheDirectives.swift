@@ -1,10 +1,10 @@
-/// What Cache-Control says of an answer (RFC 9111 section 5.2.2, RFC 5861). Times are in seconds.
+/// The `Cache-Control` directives of a response (RFC 9111 section 5.2.2, RFC 5861). Durations are in seconds.
 struct CacheDirectives {
-    /// It is for nobody, or for one client alone.
+    /// Whether the response has `no-store` or `private`.
     private(set) var forbidsStoring = false
-    /// It may not be used without asking the backend.
+    /// Whether the response has `no-cache`, so that it must not be reused without revalidation.
     private(set) var needsValidation = false
-    /// It may not be used any more once it is stale.
+    /// Whether the response has `must-revalidate` or `proxy-revalidate`, so that it must not be served stale.
     private(set) var forbidsStale = false
     private(set) var isPublic = false
     private(set) var maximumAge: Int64?
@@ -14,7 +14,7 @@ struct CacheDirectives {
 
     static let longest = Int64(1) << 31
 
-    /// Takes one of the fields. Of a directive that is there twice the first one counts.
+    /// Adds the directives of one `Cache-Control` field value. If a directive is repeated, its first value wins.
     mutating func take(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
@@ -48,7 +48,8 @@ struct CacheDirectives {
         }
     }
 
-    /// What is no number counts as none, so that the answer is not kept for longer than was meant.
+    /// Parses a delta-seconds value. An invalid value counts as zero, so that a response is never cached for longer
+    /// than intended.
     static func seconds(_ value: ByteSlice, _ source: UnsafeRawBufferPointer) -> Int64 {
         var text = source[value.range]
         if text.count > 1, text.first == UInt8(ascii: "\""), text.last == UInt8(ascii: "\"") {

@@ -2,13 +2,13 @@ import Posix
 import Raft
 import TLS
 
-/// The nodes that bring each other what their caches have.
+/// The cluster nodes that fetch cached responses from each other.
 package struct CacheNodes: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: UInt64
-        /// Of its Raft port.
+        /// The address of the peer's Raft port, which also accepts peer cache connections.
         package var address: SocketAddress
-        /// Knows the secret by which that node lets others in.
+        /// The TLS client that holds the pre-shared key for connecting to this peer.
         package var client: TLSClient
 
         package init(id: UInt64, address: SocketAddress, client: TLSClient) {
@@ -19,7 +19,7 @@ package struct CacheNodes: Equatable, Sendable {
     }
 
     package var own: UInt64
-    /// Those that can be asked, also this one.
+    /// The nodes that can serve peer fetches, including the local node.
     package var members: [Member]
 
     package init(own: UInt64, members: [Member]) {
@@ -30,25 +30,26 @@ package struct CacheNodes: Equatable, Sendable {
     package static let none = CacheNodes(own: 0, members: [])
 }
 
-/// Which node fetches what, in plain memory of a routing table.
+/// Maps each URL to the node that fetches it from the backend for the whole cluster. The routing table owns the memory.
 ///
-/// Each address belongs to the node that has the highest weight for it (rendezvous hashing). So all nodes choose the same one
-/// without a word, and the others keep theirs when one comes or goes.
+/// A URL belongs to the node with the highest hash for it (rendezvous hashing). All nodes therefore choose the same
+/// owner without coordination, and other URLs keep their owners when a node joins or leaves.
 package struct CacheOwners {
     struct Node {
         var id: UInt64
         var isOwn: Bool
-        /// Whose requests its connections are for: see `ListenerSettings.name`.
+        /// The hash of the name of the listener whose requests are sent over this entry's connections; see
+        /// `ListenerSettings.name`.
         var listener: UInt64
         var backend: BackendSlot
-        /// How a connection to it begins.
+        /// The bytes that are sent first on a new connection to the peer.
         var greeting: UnsafeRawBufferPointer
     }
 
     private let own: UInt64
     let nodes: UnsafeBufferPointer<Node>
 
-    /// - Parameter register: gives a backend its counters and its number.
+    /// - Parameter register: Returns the counters and the runtime ID for a peer, which is treated like a backend.
     init(
         _ nodes: CacheNodes, of configuration: GatewayConfiguration, in memory: PlanMemory,
         register: (BackendKey) -> (BackendCountersReference, UInt32)
@@ -58,7 +59,7 @@ package struct CacheOwners {
         self.nodes = memory.copy(
             listeners.flatMap { listener -> [Node] in
                 nodes.members.map { node -> Node in
-                    // No upstream has such a name.
+                    // This pseudo-upstream name cannot collide with that of a configured upstream.
                     let key = BackendKey(upstream: "cache of \(listener.name)", address: node.address)
                     let (counters, id) = register(key)
                     let name = StableHash.hash(listener.name)
@@ -77,10 +78,10 @@ package struct CacheOwners {
         nodes = UnsafeBufferPointer(start: nil, count: 0)
     }
 
-    /// This node fetches everything by itself.
+    /// An empty table, with which this node fetches everything from the backends itself.
     static var none: CacheOwners { CacheOwners() }
 
-    /// The place of the other node that fetches what has this key; nil: this one does.
+    /// Returns the index in `nodes` of the peer that owns a cache key, or nil if the local node owns it.
     func owner(of key: UnsafeRawBufferPointer, listener: UInt64, at now: Instant) -> Int? {
         let hash = StableHash.hash(key)
         let others = able(listener: listener, at: now).filter { !nodes[$0].isOwn }
@@ -88,7 +89,7 @@ package struct CacheOwners {
         return others.first { nodes[$0].id == owner }
     }
 
-    /// The place of this node.
+    /// Returns the index of the local node in `nodes`, or nil if it is not available for this listener.
     func own(listener: UInt64, at now: Instant) -> Int? {
         able(listener: listener, at: now).first { nodes[$0].isOwn }
     }

@@ -1,15 +1,15 @@
-/// What of all caches is to be forgotten.
+/// Selects the cached responses that a purge removes on all nodes.
 package enum CachePurge: Equatable, Sendable {
     case all
-    /// A path with all below it, of one host or of all.
+    /// Purges a path and everything below it, for one host or, if `host` is nil, for all hosts.
     case path(String, host: String?)
-    /// What has this tag in `Cache-Tag` or `Surrogate-Key`.
+    /// Purges the responses that list this tag in `Cache-Tag` or `Surrogate-Key`.
     case tag(String)
 
     package enum Limit {
         package static let pathBytes = 1024
         package static let tagBytes = 256
-        /// Of what people are told.
+        /// The maximum length of a purge's human-readable description in the journal.
         static let textBytes = 2 * pathBytes
     }
 

@@ -1,27 +1,28 @@
 import Posix
 
-/// What a worker wants to know.
+/// The properties of a request that the response cache needs for a lookup.
 package struct CacheQuestion {
-    /// Of the resource, and its hash.
+    /// The primary cache key, which is the request's public URL.
     var key: UnsafeRawBufferPointer
     var hash: UInt64
-    /// The path by which purges find it.
+    /// The normalized request path, against which purges by path are matched.
     var path: UnsafeRawBufferPointer
     var host: UnsafeRawBufferPointer
     var scope: UInt64
-    /// See `ForwardedURL`.
+    /// The secondary cache key from the forwarding headers; see `ForwardedURL`.
     var forwardedURL = UnsafeRawBufferPointer.empty
     var coding: ContentCoding?
     var isPersonal: Bool
-    /// The answer of a backend to this request could be kept.
+    /// Whether the backend's response to this request could be stored in the cache.
     var mayFill: Bool
-    /// Another node asks. It has what is stale itself.
+    /// Whether the lookup is for a peer fetch. A peer is never served a stale response, because it has its own.
     package var isNodes = false
-    /// Who else could bring the answer, and the listener that has got the request.
+    /// The nodes from which the response could be fetched instead of from the backend.
     var owners = CacheOwners.none
     var listener: UInt64 = 0
     var asksOtherNodes = true
-    /// Who waits if another request brings the answer; nil: nobody.
+    /// The request to resume if another request is already filling the cache, or nil if the caller does not want to
+    /// wait.
     package var waiter: PausedRequest?
 
     package init(
@@ -39,19 +40,21 @@ package struct CacheQuestion {
         self.mayFill = mayFill
     }
 
-    /// Another node fetches the response only if it arrives at the same number, and so reads the request in the same way.
+    /// A hash of the scope and both cache keys. A peer serves a fetch only if it computes the same value, which shows
+    /// that it interprets the request identically.
     var scopeForNodes: UInt64 { mix(mix(scope ^ StableHash.hash(key)) ^ StableHash.hash(forwardedURL)) }
 }
 
 package enum CacheReply: Sendable {
     case answer(StoredAnswer)
-    /// The backend is to be asked, about a stale answer if there is one.
+    /// A cache miss: the caller must fetch from the backend, revalidating the stale response if there is one.
     case fetch(Filling, StoredAnswer?)
-    /// The same, but another node should do it: its place in `CacheOwners`.
+    /// A cache miss that another node should fetch. `node` is that node's index in `CacheOwners`.
     case ask(Filling, StoredAnswer?, node: Int)
-    /// Another request brings the answer. It may be waited for.
+    /// Another request holds the cache lock for this response. The caller can repeat the lookup with a `waiter` to wait
+    /// for it.
     case busy
     case wait
-    /// The request goes on as if there was no cache.
+    /// The request bypasses the cache.
     case pass
 }

@@ -1,8 +1,8 @@
 import Posix
 
-/// A `CachePolicy` in plain memory.
+/// The compiled form of a route's `CachePolicy`.
 struct CacheRules {
-    /// Where requests go, and a hash of its name.
+    /// One of the route's upstreams: its index in `RoutingTable.targets` and the hash of its name.
     private struct Target {
         var place: Int32
         var hash: UInt64
@@ -11,22 +11,22 @@ struct CacheRules {
     private let route: UInt64
     private let targets: UnsafeBufferPointer<Target>
     let objectBytes: Int
-    /// For which answers are fresh that do not say, in seconds.
+    /// The freshness lifetime, in seconds, of a response that does not state one.
     let standardLifetime: Int64
-    /// Fields of requests that the key has.
+    /// The lowercase names of the request fields that are part of the cache key.
     private let headers: UnsafeBufferPointer<UnsafeRawBufferPointer>
-    /// Fields in which the gateway tells backends of one client.
+    /// The request fields that the gateway adds with a value specific to one client, such as its address.
     private let told: FieldNames
     private let hasQuery: Bool
     private let ignoresCookies: Bool
     let asksOtherNodes: Bool
 
-    /// - Parameter targets: of the route's upstreams.
+    /// - Parameter targets: The indices of the route's upstreams in `RoutingTable.targets`.
     init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: PlanMemory) {
         let behavior = route.behavior
-        // Responses that were cached under another key must not be served.
+        // The key settings are part of the scope, so that responses cached under different settings are never served.
         let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
-        // Nodes that fetch for each other have to choose the same one.
+        // The codings are part of the scope, because nodes that fetch for each other must choose the same one.
         let codings = behavior.compression?.encodings ?? []
         self.route = StableHash.hash(
             "\(route.label) \(behavior.rewrite) \(behavior.requestHeaders) \(key) \(codings)")
@@ -47,7 +47,8 @@ struct CacheRules {
 
     private static let toldOfAll = ["X-Real-IP", "X-Forwarded-For", "Forwarded", "X-Client-Certificate-Subject"]
 
-    /// Whether an answer was chosen by what the gateway says of its client. Each client would get a copy of its own.
+    /// Whether the response's `Vary` or the route's cache key names a client-specific field that the gateway adds.
+    /// Every client would then get its own variant.
     func isChosenByOwnField(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ access: AccessRules?
     ) -> Bool {
@@ -65,19 +66,18 @@ struct CacheRules {
         return false
     }
 
-    /// Keeps apart what different routes and upstreams answer for the same address.
+    /// Returns a hash that separates the cached responses of different routes and upstreams for the same URL.
     func scope(of target: Int32) -> UInt64 {
         targets.first { $0.place == target }.map { mix($0.hash ^ route) } ?? route
     }
 
-    /// By which answers are kept.
     func settings(_ access: AccessRules?) -> KeepingSettings {
         KeepingSettings(
             objectBytes: objectBytes, standardLifetime: standardLifetime, headers: headers.map { Array($0) },
             credentialHeaders: access?.credentialHeaders ?? [], identityHeaders: access?.statements.lowercased ?? [])
     }
 
-    /// What all requests for one resource have in common.
+    /// Writes the primary cache key: scheme, authority, path and, if configured, the query.
     func writeKey(of facts: RequestFacts, to output: inout HeadOutput) {
         output.write(facts.isSecure ? "https://" : "http://")
         output.write(facts.authority)
@@ -87,7 +87,8 @@ struct CacheRules {
         output.write(facts.query)
     }
 
-    /// Whether a field of a request says who asks.
+    /// Whether a request field identifies the client: `Authorization`, `Cookie` unless ignored, or an identity field
+    /// that is forwarded from a proxy.
     func isPersonal(_ field: HeaderField, _ headers: BackendHeaders, _ fields: borrowing FieldTable) -> Bool {
         let source = headers.source
         if field.known == .proxyStatement {

@@ -1,31 +1,36 @@
 import Posix
 
-/// A request whose answer is to be kept. Others that want the same can wait for it.
+/// A fetch in flight whose response will be stored in the cache. It acts as the cache lock: other requests for the same
+/// response can wait for it.
 package final class Filling: @unchecked Sendable {
-    /// No longer head is kept.
+    /// A response with a larger head is not cached.
     private static let longestHead = 16 << 10
-    /// For which others wait for it.
+    /// How long other requests wait for a fill before they fetch the response themselves.
     static var patience: Nanoseconds { .seconds(5) }
 
     let resource: StoredResource
     let scope: UInt64
     private let forwardedURL: [UInt8]
     let coding: ContentCoding?
-    /// The request said who asks: nobody waits for what may be meant for one client alone.
+    /// Whether the request identified its client. No other request waits for such a fill, because the response may be
+    /// private.
     let isPersonal: Bool
-    /// From then on another request may fetch the same: this one is only as fast as its client reads.
+    /// After this time another request may start its own fill, because this one advances only as fast as its client
+    /// reads.
     let overdueAt: Instant
-    /// Another node is to bring the answer.
+    /// Whether the response is fetched from a peer's cache instead of from the backend.
     let isElsewhere: Bool
-    /// The head of the request as the backend gets it.
+    /// The request head as the backend receives it.
     var request: [UInt8]
-    /// What it says in the fields by which earlier answers were chosen.
+    /// The request's values for the fields on which earlier responses for this URL varied.
     private let selecting: [SelectingField]
-    /// Changed under the store's lock.
+    /// The requests that are waiting for this fill. The cache shard's lock protects the list.
     var waiters: [PausedRequest] = []
-    /// What it brings was purged meanwhile.
+    /// Whether the URL was purged or a newer response was stored during the fill, so that its response must not be
+    /// stored.
     var isVoid = false
-    /// Of the worker that has the request, as is what the store has counted of its memory.
+    /// The response received so far. Only the worker that owns the request may access this property and
+    /// `reservedBytes`.
     private(set) var draft: AnswerDraft?
     var countedBytes = 0
 
@@ -47,7 +52,7 @@ package final class Filling: @unchecked Sendable {
 
     deinit { draft?.body.discard() }
 
-    /// Whether another request may get the same answer.
+    /// Whether this fill's response is likely to match another request, so that the request can wait for it.
     func mayServe(
         _ question: CacheQuestion, _ headers: inout BackendHeaders, _ fields: borrowing FieldTable
     ) -> Bool {
@@ -57,13 +62,13 @@ package final class Filling: @unchecked Sendable {
         return true
     }
 
-    // What comes.
 
-    /// Takes the head of the answer. False if that may not be kept.
+    /// Starts storing a response, given its head. Returns false if the response is not cacheable.
+    ///
     /// - Parameters:
-    ///   - seconds: since 1970.
-    ///   - oldest: the age from which on it is no news.
-    ///   - keepsLength: the content is kept as it comes.
+    ///   - seconds: The current time in seconds since the Unix epoch.
+    ///   - maxInitialAge: An older response is rejected, because this node already has a newer one.
+    ///   - keepsLength: Whether the body is stored as received, so that `Content-Length` gives its size.
     func take(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         by settings: KeepingSettings,
@@ -76,9 +81,11 @@ package final class Filling: @unchecked Sendable {
             head.byteCount <= Self.longestHead, head.fieldCount + StoredAnswer.addedFields <= HeadLimits.maximumFields
         else { return false }
         var names = StoredHead.selectingNames(settings.headers, head, source, fields)
-        // A credential is absent from every request that the backend gets, so by itself it would select one response for all.
+        // Authentication strips the credential before forwarding, so varying on it alone would give all clients one
+        // response. Vary on the identity fields too.
         if names.contains(where: settings.credentialHeaders.contains) { names += settings.identityHeaders }
-        // The backend may or may not have read `X_Tenant` as `X-Tenant`, so nobody knows whom the answer is for.
+        // The backend may or may not have read `X_Tenant` as `X-Tenant`, so it is unknown which variant the response
+        // is.
         let isAmbiguous = request.withUnsafeBytes { head in
             names.contains { SelectingField.isImitated($0, inHead: head) }
         }
@@ -91,12 +98,12 @@ package final class Filling: @unchecked Sendable {
         return true
     }
 
-    /// Takes a part of the content. False if there is no room for it.
+    /// Appends data to the pending body. Returns false if the body exceeds `limit` or the cache has no memory for it.
     func take(_ data: UnsafeRawBufferPointer, limit: Int, in store: AnswerStore) -> Bool {
         draft?.body.append(data, limit: limit) == true && store.hasRoom(for: self)
     }
 
-    /// What is kept, when all of it has come.
+    /// Returns the response to store once its body is complete, or nil if no head was accepted.
     func finish(at now: Instant) -> StoredAnswer? {
         guard var draft else { return nil }
         self.draft = nil
@@ -108,19 +115,19 @@ package final class Filling: @unchecked Sendable {
     }
 }
 
-/// What a route keeps.
+/// The settings of a route that determine whether and how a response is stored.
 struct KeepingSettings {
     var objectBytes: Int
-    /// For which answers are fresh that do not say, in seconds.
+    /// The freshness lifetime, in seconds, of a response that does not state one.
     var standardLifetime: Int64
-    /// Fields of requests that the key has, in lower case.
+    /// The lowercase names of the request fields that are part of the cache key.
     var headers: [[UInt8]]
     /// Authentication removes these request headers, and tells the backend who the client is in `identityHeaders` instead.
     var credentialHeaders: [[UInt8]] = []
     var identityHeaders: [[UInt8]] = []
 }
 
-/// An answer on its way into the cache.
+/// A cacheable response whose body is still being received.
 struct AnswerDraft {
     var head: [UInt8]
     var status: UInt16

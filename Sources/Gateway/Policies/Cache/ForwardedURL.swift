@@ -1,9 +1,10 @@
-/// The part of a cache key that says which URL the backend takes a request for: the scheme, host, port and prefix in the
-/// forwarding headers. It is empty if they only repeat the public URL.
+/// Builds the secondary cache key that describes the URL as the backend sees it: the scheme, host, port and prefix in
+/// the forwarding headers. The key is empty if those only repeat the public URL.
 ///
-/// It selects among the responses of one resource, so that purges and unsafe methods find all of them by the public URL.
+/// It selects among the variants of one resource, so that purges and unsafe methods still find all variants by the
+/// public URL.
 enum ForwardedURL {
-    /// Returns false if the headers are too long.
+    /// Writes the secondary cache key for a request. Returns false if the forwarding headers are too long.
     static func write(
         _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, _ facts: RequestFacts,
         to output: inout HeadOutput
@@ -47,8 +48,8 @@ enum ForwardedURL {
         }
     }
 
-    /// Copies a Forwarded field without the values of `for` and `by`. Backends disagree on malformed fields, so everything that
-    /// is not plainly an address stays in the key.
+    /// Copies a `Forwarded` value without the addresses in `for` and `by`. Backends disagree on malformed values, so
+    /// anything that is not clearly an address stays in the cache key.
     private static func writeWithoutAddresses(_ value: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
         var (index, start) = (0, 0)
         while index < value.count {
@@ -62,7 +63,7 @@ enum ForwardedURL {
         }
     }
 
-    /// Returns `start` if no address begins there.
+    /// Returns the index after the address that begins at `start`, or `start` if there is no well-formed address.
     private static func addressEnd(in value: UnsafeRawBufferPointer, from start: Int) -> Int {
         let isQuoted = start < value.count && value[start] == UInt8.doubleQuote
         var end = isQuoted ? start + 1 : start

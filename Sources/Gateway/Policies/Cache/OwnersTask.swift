@@ -2,13 +2,13 @@ import Posix
 import Raft
 import TLS
 
-/// What a node says of the answer that it wants another one to bring.
+/// The conditions that a node attaches to a peer cache fetch, in the `Gwnode-Cache` request field.
 package struct OwnersTask: Equatable, Sendable {
     static let field: StaticString = "gwnode-cache"
 
-    /// See `CacheQuestion.scopeForNodes`: the other one has to serve the request in the same way.
+    /// The requesting node's `CacheLookup.peerScope`. The peer must compute the same value for the request.
     package var scope: UInt64
-    /// The purges that the asking node has seen. It does not accept a response that is older than they are.
+    /// The number of purges that the requesting node knows of. The peer must have applied at least as many.
     package var purges: UInt64
 
     package init(scope: UInt64, purges: UInt64) {
@@ -16,7 +16,7 @@ package struct OwnersTask: Equatable, Sendable {
         self.purges = purges
     }
 
-    /// Nil for what no node writes.
+    /// Parses a `Gwnode-Cache` value. Returns nil unless it consists of exactly 32 lowercase hexadecimal digits.
     package init?(_ value: UnsafeRawBufferPointer) {
         guard value.count == 32, let scope = Self.number(value[..<16]), let purges = Self.number(value[16...]) else {
             return nil
@@ -36,7 +36,7 @@ package struct OwnersTask: Equatable, Sendable {
         return number
     }
 
-    /// The whole line.
+    /// Writes the complete `Gwnode-Cache` field line.
     func write(to output: inout HeadOutput) {
         output.write("Gwnode-Cache: ")
         output.write(hexadecimal: scope)

@@ -1,18 +1,18 @@
-/// What a request said in a field by which its answer was chosen, RFC 9111 section 4.1.
+/// The value that a request had for a field on which its cached response varies (RFC 9111 section 4.1).
 package struct SelectingField: Equatable, Sendable {
     private enum Content: Equatable {
         case absent
-        /// The values of all fields of the name.
+        /// The values of all field lines with this name, joined by commas.
         case text([UInt8])
-        /// Of Accept-Encoding only what it comes to: browsers write it in many ways.
+        /// `Accept-Encoding`, normalized to a bit set of accepted codings because browsers spell it in many ways.
         case codings(UInt8)
     }
 
-    /// In lower case.
+    /// The lowercase field name.
     let name: [UInt8]
     private let content: Content
 
-    /// - Parameter head: the request's, as the backend gets it.
+    /// - Parameter head: The request head as the backend receives it.
     init(_ name: some Sequence<UInt8>, inHead head: UnsafeRawBufferPointer) {
         self.name = name.map(\.lowercased)
         var (text, isThere) = ([UInt8](), false)
@@ -32,7 +32,7 @@ package struct SelectingField: Equatable, Sendable {
         }
     }
 
-    /// Whether a request has a field that some backends read as this one, and others do not.
+    /// Whether the request has a field that only some backends treat as `name`, such as `X_Tenant` for `X-Tenant`.
     static func isImitated(_ name: [UInt8], inHead head: UnsafeRawBufferPointer) -> Bool {
         HeadLines(head).contains { (line: ByteSlice) -> Bool in
             guard Int(line.count) > name.count, head[line.start + name.count] == UInt8.colon else { return false }
@@ -42,7 +42,7 @@ package struct SelectingField: Equatable, Sendable {
         }
     }
 
-    /// Of memory. Clients choose how long it is.
+    /// The approximate memory use. It counts toward the cache's limit because clients control the length of the value.
     var byteCount: Int {
         guard case .text(let text) = content else { return name.count + 64 }
         return name.count + text.capacity + 96
@@ -50,7 +50,7 @@ package struct SelectingField: Equatable, Sendable {
 
     private static let separator = Array(", ".utf8)
 
-    /// Whether the backend would get the same from another request.
+    /// Whether another request would give the backend the same value for this field.
     func matches(_ headers: inout BackendHeaders, _ fields: borrowing FieldTable) -> Bool {
         name.withUnsafeBytes { name in
             switch content {

@@ -1,12 +1,13 @@
 import Posix
 
-/// The head with which a stored answer is sent.
 extension StoredAnswer {
-    /// Content-Range, Age and Cache-Status.
+    /// The number of fields that serving from the cache can add: `Content-Range`, `Age` and `Cache-Status`.
     static let addedFields = 3
 
-    /// Writes the head as a backend would, and leaves `fields` as a parser would. Nil if it does not fit.
-    /// - Parameter reason: in the words of RFC 9211.
+    /// Writes the cached head as a backend would send it, and fills `fields` as the parser would. Returns nil if the
+    /// head does not fit.
+    ///
+    /// - Parameter reason: The `Cache-Status` parameters, such as `hit` (RFC 9211).
     func writeHead(
         of part: StoredPart, because reason: StaticString, at now: Instant, _ fields: borrowing FieldTable,
         into place: UnsafeMutableRawBufferPointer

@@ -1,11 +1,11 @@
 import Glibc
 import Posix
 
-/// The content of an answer that is kept. Several answers can have the same.
+/// The body of a cached response. Several responses can share one body, for example after revalidation.
 package final class StoredBody: @unchecked Sendable {
     package let bytes: UnsafeRawBufferPointer
 
-    /// Takes memory of `malloc`.
+    /// Takes ownership of memory that was allocated with `malloc`.
     package init(_ base: UnsafeMutableRawPointer?, count: Int) {
         bytes = UnsafeRawBufferPointer(start: base, count: count)
     }
@@ -13,14 +13,13 @@ package final class StoredBody: @unchecked Sendable {
     deinit { free(UnsafeMutableRawPointer(mutating: bytes.baseAddress)) }
 }
 
-/// Content on its way into the cache.
+/// A growable buffer that collects a response body for the cache.
 struct BodyDraft {
     private var base: UnsafeMutableRawPointer?
     private(set) var count = 0
-    /// Of the memory that it has.
     private(set) var capacity = 0
 
-    /// - Parameter expected: how many bytes there will be, if that is known.
+    /// - Parameter expected: The length of the body, or 0 if it is unknown.
     init(expecting expected: Int) { reserve(expected) }
 
     private mutating func reserve(_ needed: Int) {
@@ -29,7 +28,7 @@ struct BodyDraft {
         (base, capacity) = (larger, needed)
     }
 
-    /// False if there is no room for it.
+    /// Returns false if the body would exceed `limit` or memory cannot be allocated.
     mutating func append(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Bool {
         guard let source = bytes.baseAddress, !bytes.isEmpty else { return true }
         guard count + bytes.count <= limit else { return false }
@@ -42,7 +41,7 @@ struct BodyDraft {
         return true
     }
 
-    /// Gives the memory away, without what was not needed.
+    /// Shrinks the buffer to fit and transfers its ownership to the returned body.
     mutating func finish() -> StoredBody {
         defer { (base, capacity) = (nil, 0) }
         return StoredBody(count == 0 ? base : realloc(base, count) ?? base, count: count)
@@ -51,24 +50,24 @@ struct BodyDraft {
     func discard() { free(base) }
 }
 
-/// An answer that is kept for others. It never changes, and lives for as long as somebody sends it.
+/// An immutable response in the cache. After eviction it stays alive for as long as a request is still sending it.
 package final class StoredAnswer: @unchecked Sendable {
-    /// Status and reason, and then the fields as the backend sent them, but for those of its connection.
+    /// The status code, reason phrase and fields as the backend sent them, without the hop-by-hop fields.
     let head: UnsafeRawBufferPointer
-    /// Where the fields are in it, so that no request has to parse it.
+    /// The positions of the fields in `head`, so that a cache hit does not have to parse it.
     let lines: [HeaderField]
     let status: UInt16
     package let body: StoredBody
     let lifetime: AnswerLifetime
     private let arrivedAt: Instant
-    /// For whom it was chosen.
+    /// Identifies the route and upstream that the response came from; see `CacheRules.scope`.
     let scope: UInt64
     let forwardedURL: [UInt8]
     let coding: ContentCoding?
     let selecting: [SelectingField]
-    /// What was made of the content before it was kept.
+    /// The compression that was applied to the body before it was stored.
     let compression: CompressionEffect
-    /// Another node has brought it.
+    /// Whether the response was fetched from a peer's cache.
     let isElsewhere: Bool
 
     package init(
@@ -95,31 +94,31 @@ package final class StoredAnswer: @unchecked Sendable {
 
     deinit { head.deallocate() }
 
-    /// Of memory, with what belongs to it.
+    /// The approximate memory use of the response, including its body and metadata.
     var byteCount: Int {
         let own = head.count + lines.capacity * MemoryLayout<HeaderField>.stride + body.bytes.count + 512
         return selecting.reduce(own + forwardedURL.capacity) { $0 + $1.byteCount }
     }
 
-    /// In seconds, RFC 9111 section 4.2.3.
+    /// Returns the current age in seconds (RFC 9111 section 4.2.3).
     func age(at now: Instant) -> Int64 {
         lifetime.initialAge + Int64((now - arrivedAt).count / 1_000_000_000)
     }
 
-    /// For which it stays fresh, in seconds; negative once it is stale.
+    /// Returns the number of seconds for which the response stays fresh. The result is zero or negative once it is
+    /// stale.
     func rest(at now: Instant) -> Int64 { lifetime.fresh - age(at: now) }
 
-    /// RFC 5861 section 3.
+    /// Whether the response is still fresh or within its `stale-while-revalidate` window (RFC 5861 section 3).
     func servesWhileRevalidated(at now: Instant) -> Bool { rest(at: now) + lifetime.whileRevalidating > 0 }
 
-    /// The first value of a field.
+    /// Returns the first value of a field. `name` must include the colon.
     func value(of name: StaticString) -> UnsafeRawBufferPointer? {
         let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
         let value = HeadLines.values(of: name, in: head).first { _ in true }
         return value.map { UnsafeRawBufferPointer(rebasing: head[$0.range]) }
     }
 
-    /// Whether one of its tags is this one.
     func hasTag(_ tag: String) -> Bool {
         let tag = Array(tag.utf8)
         let names: [StaticString] = ["cache-tag:", "surrogate-key:"]
@@ -133,7 +132,7 @@ package final class StoredAnswer: @unchecked Sendable {
         }
     }
 
-    /// Whether it is the same as another one for all requests.
+    /// Whether both responses match exactly the same requests, so that the newer one replaces the older.
     func takesThePlace(of other: StoredAnswer) -> Bool {
         scope == other.scope && forwardedURL == other.forwardedURL && coding == other.coding
             && selecting == other.selecting

@@ -1,8 +1,8 @@
 import Posix
 
-/// What is kept of a head.
+/// Converts response heads to and from the form in which the cache stores them.
 enum StoredHead {
-    /// Status, reason, and all fields that are for everybody.
+    /// Returns the status code, reason phrase and end-to-end fields of a response, without framing fields and `Age`.
     static func copy(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> [UInt8] {
@@ -18,7 +18,7 @@ enum StoredHead {
         return lines
     }
 
-    /// The fields of what `copy` has made.
+    /// Returns the positions of the fields in a head that `serialize` has produced.
     static func lines(of head: UnsafeRawBufferPointer) -> [HeaderField] {
         var lines: [HeaderField] = []
         var position = (head.firstIndex(of: .lineFeed) ?? -1) + 1
@@ -46,7 +46,8 @@ enum StoredHead {
         }
     }
 
-    /// The fields of requests by which an answer was chosen, in lower case: those of the route, and those that the answer names.
+    /// Returns the sorted lowercase names of the request fields that select a variant: the route's key headers and
+    /// those in the response's `Vary`.
     static func selectingNames(
         _ own: [[UInt8]], _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> [[UInt8]] {
@@ -61,7 +62,7 @@ enum StoredHead {
         return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
-    /// Whether the head of a 304 has a field that takes the place of this line.
+    /// Whether a 304 response has a field that replaces this line of the stored head (RFC 9111 section 3.2).
     static func isReplaced(
         _ line: ByteSlice, of stored: UnsafeRawBufferPointer, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable

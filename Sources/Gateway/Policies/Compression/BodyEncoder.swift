@@ -1,12 +1,12 @@
 import CCompression
 import Glibc
 
-/// A compressor with its memory. Whoever has it frees it.
+/// A streaming zstd, Brotli or gzip compressor. Its owner must call `free`.
 struct BodyEncoder {
     enum Step {
-        /// Says what is worth saying yet.
+        /// The compressor may buffer the input and emit output when it chooses.
         case goOn
-        /// Leaves nothing unsaid, as more may be long in coming.
+        /// The compressor emits all buffered data, because more input may not arrive soon.
         case flush
         case end
     }
@@ -17,13 +17,13 @@ struct BodyEncoder {
         case gzip(UnsafeMutablePointer<z_stream>)
     }
 
-    /// 256 KB. Of pages more would hardly help, and each compressor has as much memory.
+    /// Selects a 256 KB window. A larger one would barely help typical pages, and every compressor allocates a window.
     private static let windowBits: Int32 = 18
     private static let leastRoom = 4096
 
     private let library: Library
 
-    /// For a body of `length` bytes, if that is known. Nil when memory is short.
+    /// Creates a compressor for a body of `length` bytes, if that is known. Returns nil if memory cannot be allocated.
     init?(_ coding: ContentCoding, level: Int32, length: UInt64?) {
         switch coding {
         case .zstd:
@@ -40,7 +40,7 @@ struct BodyEncoder {
         case .gzip:
             let stream = UnsafeMutablePointer<z_stream>.allocate(capacity: 1)
             stream.initialize(to: z_stream())
-            // The greatest window of the format, and a head as that of a file.
+            // 15 selects the largest deflate window, and adding 16 selects the gzip header and trailer.
             let (window, memory): (Int32, Int32) = (15 + 16, 8)
             let code = deflateInit2_(
                 stream, level, Z_DEFLATED, window, memory, Z_DEFAULT_STRATEGY, ZLIB_VERSION,
@@ -57,7 +57,8 @@ struct BodyEncoder {
         }
     }
 
-    /// Begins another body in the same memory. False where that can not be.
+    /// Prepares the compressor for another body, reusing its memory. Returns false if that fails, as it always does for
+    /// Brotli.
     func renew(level: Int32, length: UInt64?) -> Bool {
         switch library {
         case .zstd(let context):
@@ -80,7 +81,7 @@ struct BodyEncoder {
         }
     }
 
-    /// Takes all of `input`. False when the rest of the body can not be said.
+    /// Compresses all of `input`. Returns false on an error, after which the body cannot be completed.
     func encode(_ input: UnsafeRawBufferPointer, _ step: Step, into output: inout PieceBuffer) -> Bool {
         if input.isEmpty, step == .goOn { return true }
         switch library {

@@ -1,5 +1,5 @@
-/// What a client says of content codings in its Accept-Encoding fields, RFC 9110 section 12.5.3. In thousandths; -1 for what it
-/// does not mention.
+/// The quality values in a request's `Accept-Encoding` fields (RFC 9110 section 12.5.3), in thousandths. A coding that
+/// is not listed has -1.
 struct CodingPreferences {
     private var zstd = -1
     private var br = -1
@@ -7,7 +7,7 @@ struct CodingPreferences {
     private var identity = -1
     private var others = -1
 
-    /// Takes one of the fields.
+    /// Adds the preferences in one `Accept-Encoding` field value.
     mutating func take(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
@@ -26,7 +26,8 @@ struct CodingPreferences {
         }
     }
 
-    /// The one that the client likes best, the first among equals. Nil: it wants the content as it is.
+    /// Returns the coding with the highest quality value; the first in `codings` wins a tie. Returns nil if the client
+    /// prefers `identity` or accepts none of them.
     func best(of codings: UnsafeBufferPointer<ContentCoding>) -> ContentCoding? {
         var best: (coding: ContentCoding?, quality: Int) = (nil, 0)
         for coding in codings {
@@ -36,7 +37,7 @@ struct CodingPreferences {
         return identity > best.quality ? nil : best.coding
     }
 
-    /// A bit for each that it takes, and one if it takes no other.
+    /// A bit for each coding that the client accepts. The lowest bit is set if the client refuses `identity`.
     var accepted: UInt8 {
         var bits: UInt8 = identity == 0 || identity < 0 && others == 0 ? 1 : 0
         if quality(of: .zstd) > 0 { bits |= 2 }

@@ -1,13 +1,14 @@
-/// What the compression of a route makes of an answer.
+/// How a route's compression policy affects one response.
 package enum CompressionEffect: Equatable {
     case none
-    /// Another client would get it compressed.
+    /// The response is not compressed for this client but would be for others, so it needs `Vary: Accept-Encoding`.
     case varies
-    /// The same, and the answer that it speaks of may have been compressed for this one.
+    /// The response is a 304 for a representation that the gateway may have compressed, so it needs a weak `ETag` and
+    /// `Vary: Accept-Encoding`.
     case weakens
     case compresses(ContentCoding)
 
-    /// Changes the fields that say what content there is.
+    /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields for this effect.
     func apply(
         to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, into output: inout HeadOutput
     ) {
@@ -19,7 +20,8 @@ package enum CompressionEffect: Equatable {
             output.write(coding.line)
             Self.weakenTag(fields, count, source, &output)
             for index in 0..<count {
-                // The backend's can only be `identity`.
+                // Any `Content-Encoding` from the backend is `identity` here, because encoded responses are never
+                // compressed.
                 let isCoding = source.equals(fields[index].name, "content-encoding")
                 if isCoding || source.equals(fields[index].name, "accept-ranges") { fields.drop(index) }
             }
@@ -27,7 +29,8 @@ package enum CompressionEffect: Equatable {
         Self.writeVary(fields, count, source, &output)
     }
 
-    /// Another node keeps the head as the backend sent it, and is told beside it what has become of the content.
+    /// Writes the `Gwnode-Cache` field that tells a peer whether the body was compressed. The peer stores the rest of
+    /// the head as the backend sent it.
     func writeForNode(to output: inout HeadOutput) {
         switch self {
         case .none: output.write("Gwnode-Cache: plain\r\n")
@@ -36,7 +39,8 @@ package enum CompressionEffect: Equatable {
         }
     }
 
-    /// What `writeForNode` has said, in answer to a request for `coding`.
+    /// Parses the `Gwnode-Cache` value in a peer's response to a request for `coding`. Returns nil if the value is
+    /// invalid.
     static func ofNode(
         _ value: ByteSlice, of source: UnsafeRawBufferPointer, for coding: ContentCoding?
     ) -> CompressionEffect? {
@@ -46,7 +50,8 @@ package enum CompressionEffect: Equatable {
         return .compresses(coding)
     }
 
-    /// Other bytes with the same meaning have no strong validator in common, RFC 9110 section 8.8.1.
+    /// Makes a strong `ETag` weak, because differently encoded bodies must not share a strong validator (RFC 9110
+    /// section 8.8.1).
     private static func weakenTag(
         _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
     ) {
@@ -60,7 +65,7 @@ package enum CompressionEffect: Equatable {
         }
     }
 
-    /// One field with all names: some caches read only the first.
+    /// Adds `Accept-Encoding` to `Vary` and merges all `Vary` fields into one, because some caches read only the first.
     private static func writeVary(
         _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
     ) {

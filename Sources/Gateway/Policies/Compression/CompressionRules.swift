@@ -1,6 +1,6 @@
-/// A `CompressionPolicy` in plain memory.
+/// The compiled form of a route's `CompressionPolicy`.
 struct CompressionRules {
-    /// What stands in front of a `*` and behind it; all of the type where there is none.
+    /// A media type pattern, split at its `*`. Without a wildcard, `prefix` is the whole type.
     private struct MediaType {
         var beginning: UnsafeRawBufferPointer
         var end: UnsafeRawBufferPointer
@@ -40,7 +40,8 @@ struct CompressionRules {
         }
     }
 
-    /// What a client gets that asks so; nil: the content as it is. Ranges are always those of the content as it is.
+    /// Negotiates the content coding for a request, or returns nil for no compression. Range requests are never
+    /// compressed, because ranges refer to the uncompressed content.
     func coding(
         for head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ContentCoding? {
@@ -53,15 +54,17 @@ struct CompressionRules {
         return preferences.best(of: codings)
     }
 
+    /// Decides how compression affects a response.
+    ///
     /// - Parameters:
-    ///   - length: of the content, where that is known.
-    ///   - coding: what the client gets if the answer can be compressed.
+    ///   - length: The length of the body, if known.
+    ///   - coding: The coding that was negotiated with the client.
     func effect(
         on head: ResponseHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, length: UInt64?,
         for coding: ContentCoding?
     ) -> CompressionEffect {
         let status = head.traits.status
-        // It speaks of an answer that may have been compressed.
+        // A 304 validates an earlier response, which the gateway may have compressed.
         if status == 304 { return coding == nil ? .varies : .weakens }
         guard status >= 200, status != 204, status != 206, length ?? .max >= minimumBytes else { return .none }
         var isOfType = false
@@ -76,7 +79,8 @@ struct CompressionRules {
         return !isOfType ? .none : coding.map { .compresses($0) } ?? .varies
     }
 
-    /// Streams of events and gRPC calls have to arrive as they are sent.
+    /// Whether the policy covers this `Content-Type`. Server-sent events and gRPC are never compressed, because their
+    /// messages must arrive without delay.
     private func takes(type value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let end = source[value.range].firstIndex(of: .semicolon) ?? value.end
         let type = ByteSlice(
@@ -85,7 +89,8 @@ struct CompressionRules {
         return types.contains { $0.takes(type, of: source) }
     }
 
-    /// Whether a field says that the content has to stay, or what would be wrong of other content.
+    /// Whether a response field rules out compression: `no-transform`, an existing encoding, or a digest or range that
+    /// compression would invalidate.
     private static func keepsAsItIs(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
         case 6: return source.equals(field.name, "digest")
@@ -101,7 +106,7 @@ struct CompressionRules {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Whether a list has this element, in any case of letters.
+    /// Whether a comma-separated list contains `token`, ignoring case.
     func hasElement(_ word: StaticString, in list: ByteSlice) -> Bool {
         var position = list.start
         while let element = ListElements.next(bytes, at: &position, to: list.end) {

@@ -13,7 +13,8 @@ package struct BackendHeaders {
     private let headBuffer: UnsafeMutableRawBufferPointer
     private var writtenHead: UnsafeRawBufferPointer?
 
-    /// - Parameter headBuffer: nobody else may write to it while the view or one of its values is in use.
+    /// - Parameter headBuffer: Scratch space. Nothing else may write to it while the view or one of its values is in
+    ///   use.
     init(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ trace: RequestTrace,
         _ route: RouteEdits?, headBuffer: UnsafeMutableRawBufferPointer
@@ -26,7 +27,7 @@ package struct BackendHeaders {
         self.headBuffer = headBuffer
     }
 
-    /// Makes the view for a route without changes.
+    /// Creates the view for a route that does not edit requests.
     package init(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ context: ForwardingContext,
         headBuffer: UnsafeMutableRawBufferPointer
@@ -34,8 +35,9 @@ package struct BackendHeaders {
         self.init(head, of: source, context, .none, nil, headBuffer: headBuffer)
     }
 
-    /// Calls `body` with each value of a header, in order, and with the bytes that the value lies in.
-    /// - Returns: false if the head is too long to be forwarded.
+    /// Calls `body` with each value of a header, in order, and with the buffer that contains the value.
+    ///
+    /// - Returns: False if the head is too long to be forwarded.
     mutating func forEachValue(
         of name: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ body: (ByteSlice, UnsafeRawBufferPointer) -> Void
@@ -61,19 +63,19 @@ package struct BackendHeaders {
         return first
     }
 
-    /// Whether the backend gets this field of the client, which must not be `Host`.
+    /// Whether a field from the client is forwarded to the backend. The field must not be `Host`.
     func forwards(_ field: HeaderField, _ fields: borrowing FieldTable) -> Bool {
         RequestHeadWriter.forwards(field, of: head, source, fields, context, trace)
             && route?.drops(field.name, of: source) != true
     }
 
-    /// Returns the head that the backend gets, or nil if that is too long.
+    /// Returns the head that the backend receives, or nil if it is too long.
     mutating func wholeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         if writtenHead == nil { writtenHead = writeHead(fields) }
         return writtenHead
     }
 
-    /// Returns only the lines of `ForwardedForFields`, which no route can change.
+    /// Returns only the field lines that `ForwardedForFields` writes, which no route can change.
     mutating func forwardingLines(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         writtenHead = nil
         var output = HeadOutput(headBuffer)
@@ -89,7 +91,7 @@ package struct BackendHeaders {
 
     private func writeHead(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         withUnsafeTemporaryAllocation(of: KnownField.self, capacity: HeadLimits.maximumFields) { saved in
-            // Later steps need the fields that the route drops.
+            // Restore the field table afterwards, because later steps need the fields that the route drops.
             for index in 0..<head.fieldCount { saved.initializeElement(at: index, to: fields[index].known) }
             defer { for index in 0..<head.fieldCount { fields[index].known = saved[index] } }
             var edits = RequestEdits()

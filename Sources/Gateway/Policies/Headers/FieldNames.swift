@@ -1,7 +1,7 @@
-/// Names of fields to look for in heads. Most fields that come have a length that none of them has.
+/// A set of header field names. It rejects most other names by their length alone.
 struct FieldNames {
     private let names: UnsafeBufferPointer<UnsafeRawBufferPointer>
-    /// A bit for each length; the last one for all that are longer.
+    /// Bit n is set if the set has a name of length n. Bit 63 also covers all longer names.
     private let lengths: UInt64
 
     init(_ names: [String], in memory: PlanMemory) {
@@ -13,21 +13,22 @@ struct FieldNames {
 
     private static func bit(_ length: Int) -> UInt64 { 1 << UInt64(min(length, 63)) }
 
-    /// Whether one of them is read as this one. CGI and what follows it know `X_Env` and `X-Env` by one name.
+    /// Whether the set contains `name`, compared as CGI-style backends do: `X_Env` and `X-Env` are the same name.
     func contains(_ name: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         guard lengths & FieldNames.bit(Int(name.count)) != 0 else { return false }
         let name = UnsafeRawBufferPointer(rebasing: source[name.range])
         return names.contains { FieldNames.areOne($0, name) }
     }
 
-    /// Keeps fields of these names from going on.
+    /// Marks all fields whose names are in the set as dropped, so that they are not forwarded.
     func drop(from fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer) {
         if lengths == 0 { return }
         for index in 0..<count where contains(fields[index].name, of: source) { fields.drop(index) }
     }
 
-    /// The same of a trailer section, whose other lines move to its front.
-    /// - Returns: where these are.
+    /// Removes the fields whose names are in the set from a trailer section, compacting it in place.
+    ///
+    /// - Returns: The range of the remaining lines.
     func drop(fromTrailer lines: Range<Int>, of bytes: UnsafeMutableRawBufferPointer) -> Range<Int> {
         let source = UnsafeRawBufferPointer(bytes)
         var (start, kept) = (lines.lowerBound, lines.lowerBound)

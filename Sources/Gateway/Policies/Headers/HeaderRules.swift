@@ -1,19 +1,20 @@
-/// `HeaderEdits` in plain memory.
+/// The compiled form of `HeaderEdits`: the fields that a route removes, sets or adds.
 struct HeaderRules {
     private struct Line {
-        /// With colon and space.
+        /// The field name, followed by a colon and a space.
         var name: UnsafeRawBufferPointer
         var value: CompiledText
-        /// It says what kind of body there is, or where the request is to be made instead.
+        /// Whether the field is specific to one response, like `Content-Type` or `Location`, and so is left out of
+        /// local responses.
         var isOfContent: Bool
     }
 
     let replaced: FieldNames
     let addedNames: FieldNames
     private let lines: UnsafeBufferPointer<Line>
-    /// Of all lines, when none says anything of a request.
+    /// All added lines, serialized in advance. It is empty if any value contains a variable.
     private let block: UnsafeRawBufferPointer
-    /// Whether values say something of a request.
+    /// Whether any added value refers to a request variable.
     let needsFacts: Bool
 
     init(_ changes: HeaderEdits, in memory: PlanMemory) {
@@ -44,7 +45,7 @@ struct HeaderRules {
         "last-modified", "accept-ranges", "location", "retry-after",
     ]
 
-    /// Keeps the fields from going on that are removed or replaced, and writes those that come instead.
+    /// Drops the fields that are removed or replaced, and writes the new field lines.
     func apply(
         to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestFacts?,
         into output: inout HeadOutput
@@ -54,7 +55,8 @@ struct HeaderRules {
         for line in lines { write(line, facts, &output) }
     }
 
-    /// Writes the lines of an answer that the gateway makes itself: what concerns its content is its own.
+    /// Writes the added lines for a response that the gateway generates itself, except those that would misdescribe its
+    /// content.
     func write(_ facts: RequestFacts?, ofOwnAnswerTo output: inout HeadOutput) {
         for line in lines where !line.isOfContent { write(line, facts, &output) }
     }

@@ -3,11 +3,12 @@ struct RouteEdits {
     let plan: UnsafePointer<RoutePlan>
     let facts: RequestFacts?
     let consumer: UnsafePointer<KnownConsumer>?
-    /// The lines of `requestHeaders` are written here.
+    /// The buffer into which the route's `requestHeaders` lines are written.
     let linesBuffer: UnsafeMutableRawBufferPointer
 
-    /// Drops fields of the client and adds the route's own lines.
-    /// - Returns: the unused rest of `linesBuffer`, or nil if the lines do not fit.
+    /// Applies the route's rewrite, header edits and identity fields to a request.
+    ///
+    /// - Returns: The unused part of `linesBuffer`, or nil if the added lines do not fit.
     func apply(
         to head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         into edits: inout RequestEdits

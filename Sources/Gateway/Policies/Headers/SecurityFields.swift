@@ -1,4 +1,4 @@
-/// Fields that tell browsers to be careful. A backend that has one of them knows better.
+/// Adds default security headers, such as `X-Frame-Options`, to responses. A value from the backend takes precedence.
 struct SecurityFields {
     private struct Field {
         var name: UnsafeRawBufferPointer
@@ -7,7 +7,7 @@ struct SecurityFields {
 
     private let fields: UnsafeBufferPointer<Field>
 
-    /// - Parameter changes: of the same responses; what they name is not added here.
+    /// - Parameter changes: The route's response header edits. A field that they set, add or remove gets no default.
     init(besides changes: HeaderEdits, in memory: PlanMemory) {
         let named = Set((changes.remove + (changes.set + changes.add).map(\.name)).map { $0.lowercased() })
         fields = memory.copy(
@@ -21,7 +21,7 @@ struct SecurityFields {
         ("Referrer-Policy", "strict-origin-when-cross-origin"),
     ]
 
-    /// Writes those that a response does not have.
+    /// Writes the security headers that the response does not already have.
     func write(
         besides head: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, to output: inout HeadOutput
     ) {

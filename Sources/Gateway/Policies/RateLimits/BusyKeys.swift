@@ -1,26 +1,26 @@
 import Posix
 import Synchronization
 
-/// Who comes near the limits, or beyond them, as far as this node sees.
+/// Tracks the rate limit keys with the most requests or refusals on this node. It is thread-safe.
 package final class BusyKeys: Sendable {
     private let table = Mutex(BusyTable())
 
-    /// - Parameter subject: the limit's name, a line feed, and whose count it is.
+    /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
     func note(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         let subject = Subject(bytes: subject)
         table.withLock { $0.note(key, requests: requests, refused: refused, subject.bytes) }
     }
 
-    /// Bytes that are there for as long as the table is locked.
+    /// Passes borrowed bytes into the lock's closure. They stay valid while the lock is held.
     private struct Subject: @unchecked Sendable {
         var bytes: UnsafeRawBufferPointer
     }
 
-    /// The busiest first, with what they did in about a minute.
+    /// Returns the busiest keys first, with their counts for roughly the last minute.
     package func report(at now: Instant) -> [BusyKey] { table.withLock { $0.report(at: now) } }
 }
 
-/// What one key did in about a minute.
+/// The requests and refusals of one rate limit key in roughly the last minute.
 package struct BusyKey: Equatable, Sendable {
     package var limit: String
     package var subject: String
@@ -28,8 +28,8 @@ package struct BusyKey: Equatable, Sendable {
     package var refused: UInt32
 }
 
-/// The busiest keys in fixed memory (Metwally, Agrawal, El Abbadi 2005, "Space-Saving"): a new one takes the place and the weight
-/// of the least, so that whoever is busy comes up.
+/// Finds the busiest rate limit keys in fixed memory with the Space-Saving algorithm (Metwally, Agrawal and El Abbadi,
+/// 2005). A new key replaces the lightest entry and inherits its weight, so that busy keys rise to the top.
 package struct BusyTable: Sendable {
     private struct Entry {
         var key: UInt64
@@ -46,7 +46,7 @@ package struct BusyTable: Sendable {
 
     private static let places = 128
     private static let leastRequests: Float = 48
-    /// In which the counts fall to a third.
+    /// The time in which the counts decay to about a third.
     private static let memory = Nanoseconds.seconds(60)
 
     private var entries: [Entry] = []
@@ -55,7 +55,7 @@ package struct BusyTable: Sendable {
 
     package init() {}
 
-    /// - Parameter subject: the limit's name, a line feed, and whose count it is.
+    /// - Parameter subject: The limit's name, a line feed, and a description of the key, such as the client's address.
     package mutating func note(_ key: UInt64, requests: Float, refused: Float, _ subject: UnsafeRawBufferPointer) {
         if texts.isEmpty {
             texts = [UInt8](repeating: 0, count: Self.places * Limit.textBytes)
@@ -88,7 +88,7 @@ package struct BusyTable: Sendable {
             ($1.element.refused, $1.element.requests) < ($0.element.refused, $0.element.requests)
         }
         return busiest.prefix(Limit.keys).compactMap { place, entry in
-            // Of admitted requests only samples are noted.
+            // Admitted requests are only sampled, so a small count without refusals is noise.
             guard entry.refused >= 0.5 || entry.requests >= Self.leastRequests else { return nil }
             let start = place * Limit.textBytes
             let text = String(decoding: texts[start..<start + entry.textBytes], as: UTF8.self)
@@ -99,7 +99,7 @@ package struct BusyTable: Sendable {
         }
     }
 
-    /// What is long ago counts less, and then nothing.
+    /// Decays all counts by the time since the last call, and clears the sketch once they are all negligible.
     private mutating func fade(at now: Instant) {
         let span = fadedAt.map { now - $0 } ?? .zero
         fadedAt = now

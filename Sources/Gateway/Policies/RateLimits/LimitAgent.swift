@@ -1,60 +1,63 @@
 import Posix
 import Raft
 
-/// Keeps the counts of a cluster's rate limits together: what this node tells the others of its counts, and what it asks of the
-/// one that owns them.
+/// Synchronizes rate limits across the cluster: it reports this node's usage to its peers and borrows quota from the
+/// owner of the buckets.
 ///
-/// The leader owns all counts. It usually has the virtual address, so most decisions need only local memory. Other nodes borrow
-/// requests from the leader. It counts them before it lends them, so the sum never exceeds a limit. Every node sends its changes
-/// to all others, because each of them can be the next leader. Without a leader, each node applies its part of every limit: see
-/// `LimitOwnership`.
+/// The leader owns all buckets. It usually holds the virtual address, so most decisions need only local memory. Other
+/// nodes borrow quota from the leader, which charges it before lending, so the total never exceeds a limit. Every node
+/// sends its usage to all others, because any of them can be the next leader. Without a leader, each node enforces an
+/// equal share of every limit; see `RateLimitOwnership`.
 ///
-/// Pure but for the counts, which it shares with the workers: time, notes and questions come in, notes and decisions go out.
+/// Apart from the bucket store, which it shares with the workers, this is a pure state machine: time, messages and
+/// checks go in, and messages and decisions come out.
 package struct LimitAgent {
     package enum Output: Sendable {
         case send(LimitNote, to: NodeID)
         case decided(PausedRequest, LimitDecision)
     }
 
-    /// What the owner was asked, and who waits for the answer.
+    /// The client requests for one rate limit key that are waiting for quota from the owner.
     private struct Asked {
         var settings: LimitSettings
         var waiters: [PausedRequest]
-        /// Of the waiters, those of whom the owner knows.
+        /// The number of waiters that the quota request covered, or 0 if it has not been sent yet.
         var told = 0
         var since: Instant
     }
 
-    /// From a request to the word of it. Others know it after a tenth of a second even where threads wait for a processor.
+    /// The maximum delay before usage is sent to peers. It lets them learn of a request within 100 ms even when threads
+    /// wait for a CPU.
     package static let interval = Nanoseconds.milliseconds(50)
-    /// For which others may use what they were lent.
+    /// How long a node may use the quota that it has borrowed.
     static let lease = Nanoseconds.milliseconds(50)
-    /// After which an owner that does not answer is taken for gone. A busy one is worth waiting for: this node knows less.
+    /// How long a borrower waits for the owner before it decides locally. A busy owner is worth waiting for, because it
+    /// has the accurate counts.
     static let patience = Nanoseconds.milliseconds(500)
-    /// From one look for memory that nobody needs to the next.
+    /// The interval between passes that evict idle keys and shrink the rate limit tables.
     private static let tidying = Nanoseconds.seconds(10)
-    /// Of all counts, so many are told to a new process at a time.
+    /// The approximate number of key states that are sent to newly connected peers in each sync interval.
     private static let changesAtOnce = 10_000
     private static let mostEarlyQuestions = 1000
 
     private let counts: LimitCounts
     private var ownership = LimitOwnership()
-    /// Of nodes that have seen before this one that it owns the counts.
+    /// Quota requests from peers that learned before this node did that it is the owner.
     private var earlyQuestions: [(question: LimitQuestion, node: NodeID, at: Instant)] = []
-    /// Of the last owner, for the next one.
+    /// Quota that was borrowed from the previous owner and not used, to be returned to the next owner.
     private var unusedLoans: [LimitQuestion] = []
     private var asked: [UInt64: Asked] = [:]
-    /// Not sent yet.
+    /// The quota requests that have not been sent to the owner yet.
     private var questions: [LimitQuestion] = []
     private var nextTelling = Instant.distantFuture
     private var nextTidying = Instant.distantFuture
-    /// The next part of all counts to be told.
+    /// The next shard to send in the snapshot for new peers. It equals the shard count when no snapshot is in progress.
     private var nextPart = LimitCounts.partCount
     private var outputs: [Output] = []
 
     package init(_ limiter: RateLimiter) { counts = limiter.counts }
 
-    /// When `turn` is due.
+    /// The time at which `turn` must be called next.
     package var nextDeadline: Instant {
         let answers = asked.values.reduce(Instant.distantFuture) { min($0, $1.since + Self.patience) }
         return min(nextTelling, nextTidying, answers, ownership.nextDeadline)
@@ -71,11 +74,11 @@ package struct LimitAgent {
         noteChange(at: now)
     }
 
-    /// This node asks and tells nobody any more.
+    /// Stops coordinating with other nodes, decides all waiting requests locally, and returns the final outputs.
     package mutating func end(at now: Instant) -> [Output] {
         var last = ownership.sight
         last.role = .alone
-        // There is no time to wait for others.
+        // Reset the ownership state, because a node that is shutting down cannot wait for its peers' final reports.
         ownership = LimitOwnership()
         ownership.follow(last, at: now)
         takeCourse(at: now)
@@ -88,10 +91,11 @@ package struct LimitAgent {
         if ownership.course != former { takeCourse(at: now) }
     }
 
-    /// Whoever decides in another way than before tells the others what it has let through until now.
+    /// Switches the store to the mode of the new ownership phase, after reporting to the peers what this node has
+    /// admitted so far.
     private mutating func takeCourse(at now: Instant) {
         switch ownership.course {
-        // What was lent counts until then.
+        // Borrowed quota stays valid while this node waits for the previous owner's final report.
         case .waiting: break
         case .part(let count): take(.part(of: count), at: now)
         case .borrower: take(.lent(elsePartOf: UInt32(max(ownership.sight.voters, 1))), at: now)
@@ -117,7 +121,7 @@ package struct LimitAgent {
         send(uses) { .uses($0) }
     }
 
-    /// Decides about the waiting requests, or asks the new owner.
+    /// Decides the waiting requests locally, or queues them for the new owner.
     private mutating func askAnew(at now: Instant) {
         let waiting = asked
         asked = [:]
@@ -139,12 +143,12 @@ package struct LimitAgent {
         }
     }
 
-    /// Who is to be asked, if anybody.
+    /// The node from which this node borrows quota, or nil if it is not a borrower.
     private var owner: NodeID? {
         if case .borrower(let owner) = ownership.course { owner } else { nil }
     }
 
-    /// There is something to tell.
+    /// Schedules a usage report to the peers and a trim of the tables, because the buckets have changed.
     package mutating func noteChange(at now: Instant) {
         nextTelling = min(nextTelling, now + Self.interval)
         nextTidying = min(nextTidying, now + Self.tidying)
@@ -154,7 +158,7 @@ package struct LimitAgent {
         guard owner != nil || ownership.course == .waiting else { return decide(ask, at: now) }
         noteChange(at: now)
         if asked[ask.key]?.waiters.append(ask.waiter) != nil { return }
-        // Others may have got a lease since this one asked.
+        // A lease for this key may have arrived since the worker submitted the check.
         var isNews = false
         let decision = counts.take(ask.key, ask.settings, at: now, isNews: &isNews)
         if decision != .unknown { return outputs.append(.decided(ask.waiter, decision)) }
@@ -227,8 +231,10 @@ package struct LimitAgent {
         asked[answer.key] = question
     }
 
-    /// To be called after all that had come, and at `nextDeadline`.
-    /// - Returns: what is to be done.
+    /// Handles timeouts and sends the messages that are due. Call this after each batch of events and at
+    /// `nextDeadline`.
+    ///
+    /// - Returns: The actions to perform.
     package mutating func turn(at now: Instant) -> [Output] {
         change(at: now) { $0.turn(at: now) }
         giveUpAsking(at: now)
@@ -247,7 +253,8 @@ package struct LimitAgent {
         return outputs
     }
 
-    /// An owner that does not answer is gone, or not the owner any more: this node's own view counts then.
+    /// Decides requests from the local buckets if the owner has not responded in time, since it has probably failed or
+    /// lost ownership.
     private mutating func giveUpAsking(at now: Instant) {
         for (key, question) in asked.filter({ $0.value.since + Self.patience <= now }) {
             asked[key] = nil
@@ -278,19 +285,20 @@ package struct LimitAgent {
     }
 
     private mutating func tellChanges(at now: Instant) {
-        // A part of the counts is told when somebody owns them.
+        // Usage of an equal share is reported only when the buckets have an owner again.
         if case .part = ownership.course { return }
         send(counts.takeUses(at: now)) { .uses($0) }
     }
 
-    /// To all others.
+    /// Sends a list to all connected peers, split into messages that fit the size limit.
     private mutating func send<Element>(_ list: [Element], _ note: ([Element]) -> LimitNote) {
         for part in list.inParts(of: LimitNote.limit) {
             for node in ownership.sight.connected { outputs.append(.send(note(part), to: node)) }
         }
     }
 
-    /// Tells new processes what this node knows, some parts at a time.
+    /// Sends the next few shards of this node's state to the peers, so that a newly started process learns the current
+    /// counts.
     private mutating func tellAll(at now: Instant) {
         guard nextPart < LimitCounts.partCount else { return }
         var changes: [LimitChange] = []
@@ -302,7 +310,7 @@ package struct LimitAgent {
         send(changes) { .changes($0) }
     }
 
-    /// What was lent and not used goes back.
+    /// Ends the expired leases and returns their unused quota to the owner.
     private mutating func endLeases(at now: Instant) {
         guard owner != nil else { return }
         var isLeft = false

@@ -1,6 +1,7 @@
 import Posix
 
-/// What a key has used, as the time until it has everything again: nobody knows another node's clock.
+/// The state of one rate limit key, expressed as the time until its bucket is full again because nodes do not share a
+/// clock.
 package struct LimitChange: Equatable, Sendable {
     package var key: UInt64
     package var rest: Nanoseconds
@@ -11,12 +12,12 @@ package struct LimitChange: Equatable, Sendable {
     }
 }
 
-/// What a node has let through by itself, as the owner of the counts or without one.
+/// The quota of one key that a node has consumed on its own authority, either as the owner or while there is no owner.
 package struct LimitUse: Equatable, Sendable {
     package var key: UInt64
-    /// As in a `LimitChange`.
+    /// The time until the key's bucket is full again, as the sender sees it.
     package var rest: Nanoseconds
-    /// What of it nobody else knows yet.
+    /// The consumption since the sender's last report, expressed as refill time.
     package var used: Nanoseconds
 
     package init(key: UInt64, rest: Nanoseconds, used: Nanoseconds) {
@@ -26,23 +27,23 @@ package struct LimitUse: Equatable, Sendable {
     }
 }
 
-/// How the sender of a note stands to the counts.
+/// The role that a node announces to a peer for the cluster's rate limits.
 package enum LimitStanding: UInt8, Hashable, Sendable {
     case owner = 1
-    /// Whoever gets the note is the owner.
+    /// The sender borrows quota from the receiver, which it regards as the owner.
     case borrowerOfReceiver = 2
     case other = 3
 }
 
-/// What a node asks of the one that owns the counts.
+/// A node's request to borrow rate limit quota for one key from the owner, or to return unused quota.
 package struct LimitQuestion: Equatable, Sendable {
     package var key: UInt64
     package var settings: LimitSettings
-    /// Requests that wait for the answer.
+    /// The number of client requests that are waiting for the owner's response.
     package var waiting: UInt32
-    /// As many as will be asked for soon, as far as the last ones tell.
+    /// The number of requests that the borrower expects soon, estimated from its previous lease.
     package var wanted: UInt32
-    /// What it was lent before, and did not use.
+    /// The number of requests that were borrowed earlier and not used.
     package var returned: UInt32
 
     package init(key: UInt64, settings: LimitSettings, waiting: UInt32, wanted: UInt32, returned: UInt32) {
@@ -57,7 +58,7 @@ package struct LimitQuestion: Equatable, Sendable {
 package struct LimitAnswer: Equatable, Sendable {
     package var key: UInt64
     package var lent: UInt32
-    /// After which there is something again, when less was lent than waited.
+    /// The time until quota is available again if the owner could not cover all waiting requests, and zero otherwise.
     package var refused: Nanoseconds
 
     package init(key: UInt64, lent: UInt32, refused: Nanoseconds) {
@@ -67,17 +68,17 @@ package struct LimitAnswer: Equatable, Sendable {
     }
 }
 
-/// What nodes tell each other of rate limits.
+/// A message between nodes that synchronizes rate limits.
 package enum LimitNote: Equatable, Sendable {
     case changes([LimitChange])
     case questions([LimitQuestion])
     case answers([LimitAnswer])
     case uses([LimitUse])
-    /// Follows what the sender had to tell as what it was before.
+    /// Announces the sender's role. It is sent after the sender's final usage report for its previous role.
     case standing(LimitStanding)
 
     private static let version: UInt8 = 1
-    /// Of one note, so that it fits.
+    /// The maximum number of list entries in one message, which keeps the message within the transport's size limit.
     static let limit = 30_000
 
     package func encoded() -> [UInt8] {
@@ -188,7 +189,7 @@ extension LimitAnswer: BinaryCodable {
 }
 
 extension Nanoseconds {
-    /// No limit lasts for a year.
+    /// The upper bound for decoded durations. No rate limit takes a year to refill.
     fileprivate static let longestRest = Nanoseconds.seconds(366 * 86_400)
 }
 

@@ -1,30 +1,30 @@
 import Posix
 import Raft
 
-/// Which part a node has in the counts of a cluster, from one owner of them to the next.
+/// Tracks this node's role in cluster-wide rate limiting while ownership of the buckets moves between nodes.
 ///
-/// An owner has let through requests of which others are not told yet, and without an owner each node uses its part of the counts.
-/// So a node goes on by itself only after the last word of an owner that is alive; and a new owner keeps to its part until the
-/// others have said what they used of theirs.
+/// An owner may have admitted requests that it has not reported yet, and without an owner each node uses an equal
+/// share. A node therefore decides locally only after the final report of a previous owner that is still alive, and a
+/// new owner keeps to its share until the other nodes have reported what they used of theirs.
 struct LimitOwnership {
     enum Course: Equatable {
         case owner
         case borrower(of: NodeID)
         case part(of: UInt32)
-        /// For the last word of an owner.
+        /// This node is waiting for the previous owner's final usage report before it decides locally.
         case waiting
     }
 
-    /// For this long a node waits for the word of another one, which can hang.
+    /// How long this node waits for a peer's final usage report, since the peer may be hung.
     static let patience = Nanoseconds.milliseconds(10)
 
     private(set) var course = Course.part(of: 1)
     private(set) var sight = LimitAgent.Sight(role: .alone, voters: 1, connected: [], openedConnections: 0)
     private var standings: [NodeID: LimitStanding] = [:]
-    /// From whom this node has borrowed, while its last word is missing.
+    /// The previous owner from which this node borrowed quota, until its final report arrives or times out.
     private var lender: NodeID?
     private var lenderDeadline = Instant.zero
-    /// This node is a new owner, and others have not told it everything.
+    /// Whether this node has just become the owner and some peers have not yet reported their usage.
     private var awaitsOthers = false
     private var othersDeadline = Instant.zero
 
@@ -33,7 +33,8 @@ struct LimitOwnership {
             if case .borrower(let owner) = self.sight.role { (lender, lenderDeadline) = (owner, now + Self.patience) }
             (awaitsOthers, othersDeadline) = (sight.role == .owner, now + Self.patience)
         }
-        // A word can come before this node sees the connection.
+        // Remove only the roles of peers that have disconnected, because a role message can arrive before its
+        // connection is listed.
         for node in self.sight.connected where !sight.connected.contains(node) { standings[node] = nil }
         self.sight = sight
         turn(at: now)
@@ -44,7 +45,7 @@ struct LimitOwnership {
         turn(at: now)
     }
 
-    /// To be called at `nextDeadline`.
+    /// Recomputes the phase. Call this at `nextDeadline`.
     mutating func turn(at now: Instant) {
         if let lender, standings[lender] != .owner || now >= lenderDeadline { self.lender = nil }
         if now >= othersDeadline || sight.connected.allSatisfy({ standings[$0] == .borrowerOfReceiver }) {
@@ -68,10 +69,11 @@ struct LimitOwnership {
         min(lender == nil ? .distantFuture : lenderDeadline, awaitsOthers ? othersDeadline : .distantFuture)
     }
 
-    /// Whether this node borrows from it, or did until now.
+    /// Whether this node borrows quota from `node`, or did so and is still waiting for its final report.
     func isLender(_ node: NodeID) -> Bool { lender == node || course == .borrower(of: node) }
 
-    /// Where most nodes see each other, those that they do not see have no part.
+    /// The number of equal shares into which each limit is divided. If this node sees a majority, unreachable nodes get
+    /// no share.
     private var parts: Int {
         let seen = sight.connected.count + 1
         return seen > sight.voters / 2 ? seen : max(sight.voters, 1)

@@ -1,32 +1,34 @@
 import Posix
 
-/// What a node may decide by itself about the counts of a cluster.
+/// How much of the cluster's rate limits this node may admit without consulting another node.
 package enum LimitMode: Sendable {
-    /// It owns them.
+    /// This node owns the buckets and may use each limit in full.
     case all
-    /// Nobody owns them, and each of so many nodes has an equal part.
+    /// The buckets have no owner, so each of the given number of nodes may use an equal share of each limit.
     case part(of: UInt32)
-    /// What the owner lends to it. Where that does not answer, this node has an equal part.
+    /// This node admits only what the owner lends it. If the owner does not respond, it falls back to an equal share.
     case lent(elsePartOf: UInt32)
 }
 
-/// A part of all keys, with what this node may decide by itself: their counts, or what it was lent of them.
+/// One shard of a node's rate limit state: the buckets of a subset of the keys, and the quota that was borrowed for
+/// them.
 package struct LimitPart: ~Copyable, Sendable {
-    /// What the owner of the counts has lent to this node, or said of a key that has nothing left.
+    /// Quota for one key that the owner has lent to this node, or the owner's refusal if the key has none left.
     struct Lease: Sendable {
         var settings: LimitSettings
         var rest: UInt32
         var used: UInt32 = 0
         var end: Instant
-        /// When the owner has something for the key again.
+        /// Until this time, requests beyond the lease are refused without consulting the owner.
         var refusedUntil: Instant
-        /// The owner has told all that it counts it.
+        /// Whether the owner has reported this quota to all nodes, so that the next owner counts it too.
         var isKnown = false
 
-        /// A refusal can hold for a day, and only the table of counts is bounded: it is forgotten after a second.
+        /// Whether the lease can be removed. A refusal can last a day and the lease table is unbounded, so a refusal is
+        /// kept for only a second after the lease ends.
         func isOver(at now: Instant) -> Bool { end <= now && min(refusedUntil, end + .seconds(1)) <= now }
 
-        /// Gives back what is left.
+        /// Returns the message that gives the lease's unused quota back to the owner.
         func returned(_ key: UInt64) -> LimitQuestion {
             LimitQuestion(key: key, settings: settings, waiting: 0, wanted: 0, returned: min(rest, settings.burst))
         }
@@ -34,7 +36,8 @@ package struct LimitPart: ~Copyable, Sendable {
 
     private var table: LimitTable
     private var mode = LimitMode.part(of: 1)
-    /// Keys that have used something of which other nodes know nothing yet. Of a part of the counts nobody is told before it ends.
+    /// The keys with usage that has not been reported to the peers. It stays empty in equal-share mode, whose usage is
+    /// reported only when the mode ends.
     private var changed: [UInt64] = []
     private var leases: [UInt64: Lease] = [:]
 
@@ -44,7 +47,8 @@ package struct LimitPart: ~Copyable, Sendable {
     var bytes: Int { table.bytes }
     var hasLeases: Bool { !leases.isEmpty }
 
-    /// What this node lets through by itself counts so many times, as the other nodes let through as much.
+    /// The factor by which a locally admitted request is charged, on the assumption that every other node admits as
+    /// many.
     private var weight: UInt64 {
         switch mode {
         case .all: 1
@@ -52,7 +56,9 @@ package struct LimitPart: ~Copyable, Sendable {
         }
     }
 
-    /// - Parameter isNews: other nodes are to be told of a key for the first time since `takeUses`.
+    /// Decides whether to admit one request for `key`, and charges it if so.
+    ///
+    /// - Parameter needsSync: Set to true if this is the key's first unreported usage since `drainUsage`.
     package mutating func take(
         _ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool
     ) -> LimitDecision {
@@ -60,15 +66,15 @@ package struct LimitPart: ~Copyable, Sendable {
         return takeUnasked(key, settings, at: now, isNews: &isNews)
     }
 
-    /// The same without the owner of the counts.
+    /// Decides from the local bucket whether to admit one request (GCRA), without consulting the owner.
     mutating func takeUnasked(
         _ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool
     ) -> LimitDecision {
-        // Without a place the key has used nothing that would be worth one.
+        // Fail open if the table has no free slot: an untracked key has no recorded usage.
         guard let entry = table.findOrMake(key, at: now) else { return .admitted }
         let begin = max(entry.pointee.fullAt, now)
         let wait = (begin + settings.interval * weight) - (now + settings.span)
-        // A part is at least one request.
+        // A full bucket always admits one request, even if this node's share is less than one.
         guard wait == .zero || begin == now else { return .refused(wait) }
         isNews = charge(entry, settings.interval, from: begin)
         return .admitted
@@ -96,7 +102,7 @@ package struct LimitPart: ~Copyable, Sendable {
         return now < lease.refusedUntil ? .refused(lease.refusedUntil - now) : .unknown
     }
 
-    /// A request that was admitted is refused for another reason.
+    /// Returns quota that was charged but not used, for example because another limit refused the request.
     package mutating func giveBack(_ key: UInt64, _ settings: LimitSettings, count: UInt32 = 1) {
         if case .lent = mode {
             leases[key]?.rest += count
@@ -108,7 +114,7 @@ package struct LimitPart: ~Copyable, Sendable {
         }
     }
 
-    // Requests under way, which each node counts by itself.
+    // Concurrency limits count the requests in flight on each node separately.
 
     package mutating func enter(_ key: UInt64, limit: UInt32, at now: Instant) -> Bool {
         guard let entry = table.findOrMake(key, at: now) else { return true }
@@ -122,23 +128,24 @@ package struct LimitPart: ~Copyable, Sendable {
         entry.pointee.underWay -= 1
     }
 
-    // What other nodes know.
 
-    /// Begins to decide in another way.
+    /// Switches to another mode and ends all leases.
+    ///
     /// - Parameters:
-    ///   - uses: the others are to be told of it.
-    ///   - returned: what was lent and not used, for the next owner of the counts.
+    ///   - usages: Receives the unreported usage, which must be sent to the peers.
+    ///   - returned: Receives the unused borrowed quota, which must be returned to the next owner.
     package mutating func change(
         to mode: LimitMode, at now: Instant, into uses: inout [LimitUse], _ returned: inout [LimitQuestion]
     ) {
         takeUses(at: now, into: &uses)
-        // What a dead owner did not tell is forgotten anyway.
+        // Return only quota that the owner has reported. If it died before reporting, no other node has charged that
+        // quota.
         for (key, lease) in leases where lease.rest > 0 && lease.isKnown { returned.append(lease.returned(key)) }
         leases = [:]
         self.mode = mode
     }
 
-    /// What this node has let through by itself since the last call.
+    /// Appends the usage that this node has admitted locally since the last call, and marks it as reported.
     mutating func takeUses(at now: Instant, into uses: inout [LimitUse]) {
         let weight = weight
         if case .part = mode {
@@ -153,7 +160,7 @@ package struct LimitPart: ~Copyable, Sendable {
         changed.removeAll(keepingCapacity: changed.count <= 1024)
     }
 
-    /// All that is known of keys that have not everything.
+    /// Appends the state of every key whose bucket is not full.
     func all(at now: Instant, into changes: inout [LimitChange]) {
         let weight = weight
         table.forEach { entry in
@@ -163,16 +170,18 @@ package struct LimitPart: ~Copyable, Sendable {
         }
     }
 
-    /// What another node knows.
+    /// Merges a key's state from a peer's snapshot, keeping the higher usage.
     mutating func adopt(_ change: LimitChange, at now: Instant) {
         guard let entry = place(for: change.key, change.rest, at: now) else { return }
         entry.pointee.fullAt = max(entry.pointee.fullAt, now + change.rest + entry.pointee.untold * weight)
     }
 
-    /// Counts what another node has let through by itself.
+    /// Charges usage that a peer has admitted on its own authority.
+    ///
     /// - Parameters:
-    ///   - isLenders: this node has borrowed from it.
-    ///   - isOwners: it still owns the counts, and knows better than this node. Of a former owner others may know more.
+    ///   - isFromLender: Whether this node has borrowed quota from the sender.
+    ///   - isFromOwner: Whether the sender is the current owner, whose state is authoritative. A former owner's usage
+    ///     is added instead, because other nodes may know more.
     mutating func add(_ use: LimitUse, isLenders: Bool, isOwners: Bool, at now: Instant) {
         if isLenders { leases[use.key]?.isKnown = true }
         guard let entry = place(for: use.key, use.rest, at: now) else { return }
@@ -186,9 +195,8 @@ package struct LimitPart: ~Copyable, Sendable {
         rest == .zero ? table.find(key) : table.findOrMake(key, at: now)
     }
 
-    // What is lent.
 
-    /// Lends some requests to another node, of those that the key has left.
+    /// Charges a key's bucket for quota that another node requests, and returns how much was lent.
     mutating func lend(_ question: LimitQuestion, at now: Instant) -> LimitAnswer {
         let settings = question.settings
         if question.returned > 0 { giveBack(question.key, settings, count: question.returned) }
@@ -197,7 +205,8 @@ package struct LimitPart: ~Copyable, Sendable {
         }
         var begin = max(entry.pointee.fullAt, now)
         var lent = min(settings.rest(until: begin, at: now), question.waiting)
-        // What is used later counts as of then, or a burst could come on top of it. What lies at a node unused is missed by others.
+        // Quota for future requests is charged as of the lease's end, or a full burst could come on top of it. It is
+        // capped at an eighth of what remains, because other nodes cannot use it while it is lent.
         let end = max(begin, now + LimitAgent.lease)
         let more = min(question.wanted, settings.rest(until: end, at: now) / 8)
         if more > question.waiting { (lent, begin) = (more, end) }
@@ -208,10 +217,10 @@ package struct LimitPart: ~Copyable, Sendable {
 
     mutating func keep(_ lease: Lease, of key: UInt64) { leases[key] = lease }
 
-    /// Nothing of it is used any more.
+    /// Removes and returns a key's lease, so that no more of its quota is used.
     mutating func endLease(of key: UInt64) -> Lease? { leases.removeValue(forKey: key) }
 
-    /// The same of all that are over.
+    /// Removes all expired leases and calls `ended` with each.
     mutating func endLeases(at now: Instant, _ ended: (UInt64, Lease) -> Void) {
         for (key, lease) in leases.filter({ $0.value.isOver(at: now) }) {
             ended(key, lease)
@@ -223,9 +232,10 @@ package struct LimitPart: ~Copyable, Sendable {
 }
 
 extension LimitTable.Entry {
-    /// From now on what this node has let through counts once: others count it too.
+    /// Returns the key's unreported usage and removes its extra weighting, because the peers will now count that usage
+    /// too.
     fileprivate mutating func tell(_ weight: UInt64, at now: Instant) -> LimitUse {
-        // What has come back since is not worth a word.
+        // Usage that has already been refilled does not need to be reported.
         let used = min(untold, (fullAt - now) / weight)
         fullAt = fullAt - used * (weight - 1)
         untold = .zero

@@ -1,16 +1,15 @@
 import Posix
 import Synchronization
 
-/// The limits of a route in plain memory.
+/// The compiled rate limits of a route.
 struct LimitRules {
-    /// For one route.
     static let maximumCount = 8
 
-    /// Those by address come first.
+    /// The route's rules, with those keyed by client address first.
     let rules: UnsafeBufferPointer<LimitRule>
-    /// How many are asked before anything else is known of the request than where it comes from.
+    /// The number of leading rules that are keyed by client address and are therefore checked before authentication.
     let earlyCount: Int
-    /// One of them counts the requests that are under way.
+    /// Whether any of the rules limits the number of concurrent requests.
     let countsUnderWay: Bool
 
     init(_ limits: [CountedLimit], route label: String, in memory: PlanMemory) {
@@ -22,27 +21,27 @@ struct LimitRules {
     }
 }
 
-/// One limit as a route uses it.
+/// One rate limit, compiled for one route.
 struct LimitRule {
     private enum Subject {
         case address, consumer
-        /// By the hash of its label.
+        /// All requests of the route share one key, which is the hash of the route's label.
         case route(UInt64)
-        /// By its name.
+        /// Requests are keyed by the value of the header with this name.
         case header(UnsafeRawBufferPointer)
     }
 
     private let subject: Subject
-    /// Keeps equal subjects of two limits apart.
+    /// Mixed into every key, so that two limits never share a bucket for the same client.
     private let seed: UInt64
-    /// Nil: only those under way are counted.
+    /// The request rate, or nil if the rule limits only concurrency.
     let settings: LimitSettings?
-    /// 0: any number.
+    /// The maximum number of concurrent requests per key on this node, or 0 for no limit.
     let concurrent: UInt32
     let isDryRun: Bool
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
     private let name: UnsafeRawBufferPointer
-    /// `RateLimit-Policy` and the beginning of `RateLimit`, up to the seconds.
+    /// The serialized `RateLimit-Policy` line and the start of the `RateLimit` line, up to the number of seconds.
     private let fields: UnsafeRawBufferPointer
 
     init(_ counted: CountedLimit, route label: String, in memory: PlanMemory) {
@@ -54,7 +53,8 @@ struct LimitRule {
             case .route: .route(StableHash.hash(label))
             case .header(let name): .header(memory.copy(name))
             }
-        // A count is a time of at most that which a burst takes to come back. With a shorter one it would be a debt.
+        // The refill time is part of the seed, so that changing it resets the buckets. State from a longer refill time
+        // would otherwise become a debt under the shorter one.
         let refill = limit.rate.map { $0.span.count / 1_000_000 * UInt64($0.burst) / UInt64($0.requests) } ?? 0
         seed = StableHash.hash("\(limit.name) \(limit.subject) \(refill)")
         settings = limit.rate.map { LimitSettings($0) }
@@ -69,11 +69,12 @@ struct LimitRule {
             } ?? "")
     }
 
-    /// The name of the header that the limit counts by.
+    /// The name of the header by which requests are keyed, or nil if the limit has another kind of key.
     var headerName: UnsafeRawBufferPointer? { if case .header(let name) = subject { name } else { nil } }
 
-    /// Whose count it is; never 0.
-    /// - Parameter header: the value of `headerName`.
+    /// Returns the bucket key for a request, which is never 0.
+    ///
+    /// - Parameter header: The request's value for `headerName`.
     func key(
         header: UnsafeRawBufferPointer?, from client: IPAddress, _ consumer: UnsafePointer<KnownConsumer>?
     ) -> UInt64 {
@@ -87,12 +88,12 @@ struct LimitRule {
         return max(mix(value ^ seed), 1)
     }
 
-    /// A host changes the second half of its IPv6 address as it likes.
+    /// Identifies a client by its IPv4 address or IPv6 /64 prefix, because an IPv6 host can change its interface
+    /// identifier at will.
     private static func hash(_ client: IPAddress) -> UInt64 { client.isIPv4 ? client.low : client.high }
 
-    // What people are told.
 
-    /// The fields of a refusal.
+    /// Writes the `Retry-After` and `RateLimit` fields for a refused request.
     func write(after wait: Nanoseconds, to output: inout HeadOutput) {
         let seconds = max((wait.count + 999_999_999) / 1_000_000_000, 1)
         output.write("Retry-After: ")
@@ -104,7 +105,7 @@ struct LimitRule {
         output.write("\r\n")
     }
 
-    /// The limit's name, a line feed, and whose count it is.
+    /// Writes the limit's name, a line feed, and a description of the request's key, for the report of busy keys.
     func writeSubject(
         header: UnsafeRawBufferPointer?, from client: IPAddress,
         _ consumer: UnsafePointer<KnownConsumer>?, to output: inout HeadOutput
@@ -117,7 +118,7 @@ struct LimitRule {
             guard let value = header else { break }
             output.write(name)
             output.write(": ")
-            // It may be a secret.
+            // Show only a prefix, because the header value may be a secret.
             output.write(UnsafeRawBufferPointer(rebasing: value.prefix(Self.shownBytes)))
             if value.count > Self.shownBytes { output.write("...") }
             return
@@ -134,11 +135,13 @@ struct LimitRule {
 }
 
 extension IPAddress {
-    /// The same for all addresses of one host: that changes the second half of its IPv6 address as it likes.
+    /// Identifies the host: the IPv4 address, or the /64 prefix because an IPv6 host can change its interface
+    /// identifier at will.
     var ofHost: IPAddress { isIPv4 ? self : IPAddress(high: high, low: 0) }
 }
 
-/// What lasts of a limit over configuration changes: how many requests it has refused, or would have.
+/// Counts the requests that a rate limit has refused, or would have refused in a dry run. It survives configuration
+/// changes.
 final class LimitTally: @unchecked Sendable {
     let refused: UnsafeMutablePointer<Atomic<UInt64>>
 
@@ -153,7 +156,6 @@ final class LimitTally: @unchecked Sendable {
     }
 }
 
-/// A limit with its tally.
 struct CountedLimit {
     var limit: RateLimit
     var tally: LimitTally

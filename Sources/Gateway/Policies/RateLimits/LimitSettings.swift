@@ -1,11 +1,11 @@
 import Posix
 
-/// How often a key may ask, as GCRA counts: by one moment for each key, at which it may do again all that it may do at once. There
-/// are no windows at whose edges twice as much would pass.
+/// The parameters of a rate limit under the generic cell rate algorithm (GCRA), which stores one time per key: when its
+/// bucket is full again. Unlike fixed windows, GCRA does not admit double the rate at a window's edge.
 package struct LimitSettings: Equatable, Sendable {
-    /// From one request to the next, in the long run.
+    /// The emission interval: the time between requests at the sustained rate.
     package let interval: Nanoseconds
-    /// How many may come at once.
+    /// The number of requests that a full bucket admits at once.
     package let burst: UInt32
 
     package init(_ rate: RateLimit.Rate) {
@@ -17,20 +17,20 @@ package struct LimitSettings: Equatable, Sendable {
         self.burst = burst
     }
 
-    /// After which a key that did all at once may do so again.
+    /// The time that an empty bucket takes to become full.
     var span: Nanoseconds { interval * UInt64(burst) }
 
-    /// How many requests are left to a key that has everything again at `fullAt`.
+    /// Returns the number of requests that remain in a bucket that will be full at `fullAt`.
     func rest(until fullAt: Instant, at now: Instant) -> UInt32 {
         UInt32(clamping: (span - (fullAt - now)).count / interval.count)
     }
 }
 
-/// What comes of a request that is limited.
+/// The result of checking a request against a rate limit.
 package enum LimitDecision: Equatable, Sendable {
     case admitted
-    /// It may come again after this time.
+    /// The request is over the limit. The client may retry after the given time.
     case refused(Nanoseconds)
-    /// Only the node that owns the counts can tell.
+    /// This node has no quota for the key, so the owner of the buckets must decide.
     case unknown
 }

@@ -1,20 +1,19 @@
 import Raft
 
 extension LimitAgent {
-    /// What this node sees of the cluster.
+    /// This node's view of the cluster, as far as rate limiting needs it.
     package struct Sight: Equatable, Sendable {
         package enum Role: Equatable, Sendable {
             case owner
             case borrower(of: NodeID)
-            /// Nobody leads.
             case alone
         }
 
         package var role: Role
         package var voters: Int
-        /// The others with an open connection.
         package var connected: [NodeID]
-        /// With each more there may be a process that knows nothing yet.
+        /// The number of peer connections opened so far. An increase can mean that a peer has restarted and needs the
+        /// full state.
         package var openedConnections: UInt64
 
         package init(role: Role, voters: Int, connected: [NodeID], openedConnections: UInt64) {

@@ -1,20 +1,20 @@
 import Glibc
 import Posix
 
-/// What keys have used of their limits, in bounded memory. A key that has everything again needs no place.
+/// The buckets of rate limit keys, in bounded memory. A key whose bucket is full needs no entry.
 ///
-/// A hash table with open addressing. Once it may not grow any more it forgets the keys that have used the least.
+/// This is a hash table with open addressing. At its maximum capacity it evicts the keys that have used the least.
 package struct LimitTable: ~Copyable, @unchecked Sendable {
     struct Entry {
-        /// 0 where the place is free.
+        /// The rate limit key, or 0 if the slot is empty.
         var key: UInt64
-        /// When the key has everything again.
+        /// The time at which the key's bucket is full again (GCRA's theoretical arrival time).
         var fullAt: Instant
-        /// Both of the following, as a million keys have to fit into 64 MB.
+        /// Packs `unreported` and `inFlight` into one word, because a million keys must fit into 64 MB.
         private var rest: UInt64 = 0
 
         private static let underWayBits: UInt64 = 20
-        /// Nanoseconds, so that the longest burst fits.
+        /// The unit, in nanoseconds, in which `unreported` is stored. It is coarse enough for the longest burst to fit.
         private static let unit: UInt64 = 512
 
         init(key: UInt64, fullAt: Instant) {
@@ -22,7 +22,7 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
             self.fullAt = fullAt
         }
 
-        /// What this node has let through since it told the others.
+        /// The usage that this node has admitted since its last report to the peers, expressed as refill time.
         var untold: Nanoseconds {
             get { Nanoseconds((rest >> Self.underWayBits) * Self.unit) }
             set {
@@ -31,7 +31,7 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
             }
         }
 
-        /// Requests that have not ended.
+        /// The number of requests for this key that are in flight, for concurrency limits.
         var underWay: UInt32 {
             get { UInt32(truncatingIfNeeded: rest & (1 << Self.underWayBits - 1)) }
             set { rest = (rest >> Self.underWayBits) << Self.underWayBits | UInt64(newValue) }
@@ -47,8 +47,8 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
     package private(set) var count = 0
 
     /// - Parameters:
-    ///   - seed: keeps outsiders from looking for keys that meet in one place.
-    ///   - mostPlaces: a power of two; three quarters of them are used.
+    ///   - seed: A secret that prevents clients from constructing colliding keys.
+    ///   - maxCapacity: The maximum number of slots, a power of two. Up to three quarters of them are used.
     package init(seed: UInt64, mostPlaces: Int) {
         self.seed = seed
         self.mostPlaces = mostPlaces
@@ -58,19 +58,19 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
 
     deinit { free(entries) }
 
-    /// Zero bytes are free places, and large zeroed memory stays untouched.
+    /// Allocates empty slots with `calloc`: zero bytes are an empty slot, and the pages of a large table stay untouched
+    /// until used.
     private static func allocate(_ places: Int) -> UnsafeMutablePointer<Entry> {
         calloc(places, MemoryLayout<Entry>.stride)!.bindMemory(to: Entry.self, capacity: places)
     }
 
     package var bytes: Int { places * MemoryLayout<Entry>.stride }
 
-    // Places.
 
     @inline(__always)
     private func home(of key: UInt64) -> Int { Int(truncatingIfNeeded: mix(key ^ seed)) & (places &- 1) }
 
-    /// Where the key is, or would be.
+    /// Returns the slot that holds `key`, or the empty slot where it would be inserted.
     @inline(__always)
     private func place(of key: UInt64) -> Int {
         var place = home(of: key)
@@ -78,14 +78,14 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         return place
     }
 
-    /// Nil for a key that has everything.
+    /// Returns the key's entry, or nil if it has none, which means that its bucket is full.
     @inline(__always)
     func find(_ key: UInt64) -> UnsafeMutablePointer<Entry>? {
         let entry = entries + place(of: key)
         return entry.pointee.key == key ? entry : nil
     }
 
-    /// Nil when there is no place, as all others are needed.
+    /// Returns nil if the table is full and no entry can be evicted.
     @inline(__always)
     mutating func findOrMake(_ key: UInt64, at now: Instant) -> UnsafeMutablePointer<Entry>? {
         if let entry = find(key) { return entry }
@@ -118,12 +118,12 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         return Nanoseconds(UInt64(sum / Double(count)))
     }
 
-    /// Lets go of the keys that have everything again by then, and of which no request is under way.
+    /// Evicts the keys whose buckets will be full by `deadline` and that have no requests in flight.
     private mutating func forget(until moment: Instant) {
         var place = 0
         while place < places {
             let entry = entries[place]
-            // Another key may take the place of one that goes.
+            // Removal can shift another key into this slot, so check the same slot again.
             if entry.key != 0, entry.fullAt <= moment, entry.underWay == 0 { remove(at: place) } else { place += 1 }
         }
     }
@@ -153,7 +153,7 @@ package struct LimitTable: ~Copyable, @unchecked Sendable {
         free(former)
     }
 
-    /// Gives back the memory that a peak has needed. To be called from time to time.
+    /// Evicts idle keys and shrinks the table after a peak. Call this periodically.
     package mutating func tidy(at now: Instant) {
         forget(until: now)
         var wanted = places

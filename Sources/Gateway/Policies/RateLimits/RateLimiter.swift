@@ -2,13 +2,13 @@ import Posix
 import Raft
 import Synchronization
 
-/// The counts of all rate limits of a node, shared by its workers.
+/// The state of all rate limits on a node, shared by its workers.
 package final class RateLimiter: Sendable {
-    /// What is done about limits beside the requests: see `LimitAgent`.
+    /// An event for the thread that runs the `RateLimitCoordinator`.
     package enum Event: Sendable {
-        /// A request of a worker waits for the owner of the counts.
+        /// A worker has suspended a request until the owner of the buckets provides quota.
         case ask(LimitAsk)
-        /// There is something that other nodes do not know.
+        /// This node has usage that it has not reported to its peers.
         case changed
         case follow(LimitAgent.Sight)
         case note([UInt8], NodeID)
@@ -17,7 +17,7 @@ package final class RateLimiter: Sendable {
 
     package let counts: LimitCounts
     package let busy = BusyKeys()
-    /// Nil where no other node has to know.
+    /// The coordinator's mailbox, or nil if rate limits are not synchronized with other nodes.
     private let events: Mailbox<Event>?
     private let hasEnded = Atomic(false)
 
@@ -28,24 +28,25 @@ package final class RateLimiter: Sendable {
 
     deinit { counts.deallocate() }
 
-    /// The keys that have used something.
+    /// The number of keys that currently have a bucket.
     package var keyCount: Int { counts.reduce(0) { $0 + $1.count } }
-    /// Of memory for them.
+    /// The memory that the bucket tables use.
     package var bytes: Int { counts.reduce(0) { $0 + $1.bytes } }
 
-    /// False where nobody will answer.
+    /// Hands a check to the coordinator. Returns false if there is no coordinator, it has shut down, or its mailbox is
+    /// full.
     func ask(_ ask: LimitAsk) -> Bool {
         guard let events, !hasEnded.load(ordering: .acquiring) else { return false }
         return events.post(.ask(ask))
     }
 
-    /// Nobody takes the events any more.
+    /// Marks the coordinator as stopped, so that workers no longer submit checks to it.
     package func end() { hasEnded.store(true, ordering: .sequentiallyConsistent) }
 
     func noteChange() { events?.post(.changed) }
 }
 
-/// A request that waits for the owner of the counts.
+/// A suspended request that is waiting for rate limit quota from the owner of the buckets.
 package struct LimitAsk: Sendable {
     package var key: UInt64
     package var settings: LimitSettings
@@ -58,14 +59,15 @@ package struct LimitAsk: Sendable {
     }
 }
 
-/// The parts of all keys, each under a lock of its own. Plain memory of a `RateLimiter`, so that requests retain nothing.
+/// The buckets of all rate limit keys, in shards that each have their own lock. A `RateLimiter` owns the memory, so
+/// that requests need no reference counting.
 package struct LimitCounts: @unchecked Sendable {
     static let partCount = 64
-    /// Of each part. A million keys find places in 50 MB.
+    /// With this many slots per shard, the store holds a million keys in 50 MB.
     private static let mostPlaces = 1 << 15
 
     private let parts: UnsafeMutablePointer<Mutex<LimitPart>>
-    /// Nobody has taken the last changes yet.
+    /// Whether there is usage that the coordinator has not drained yet.
     private let hasNews: UnsafeMutablePointer<Atomic<Bool>>
     private let multiplier: UInt64
 
@@ -92,7 +94,9 @@ package struct LimitCounts: @unchecked Sendable {
         parts + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
     }
 
-    /// - Parameter isNews: the agent has to know that there are changes to take.
+    /// Decides whether to admit one request for `key`, and charges it if so.
+    ///
+    /// - Parameter needsSync: Set to true if the caller must notify the coordinator of unreported usage.
     @inline(__always)
     package func take(_ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool) -> LimitDecision {
         let (decision, isChanged) = part(of: key).pointee.withLock { part in
@@ -104,7 +108,7 @@ package struct LimitCounts: @unchecked Sendable {
         return decision
     }
 
-    /// True for the first news since the changes were taken.
+    /// Sets `hasUnreportedUsage`. Returns true only for the first call since the usage was last drained.
     private func noteNews() -> Bool {
         guard !hasNews.pointee.load(ordering: .relaxed) else { return false }
         return !hasNews.pointee.exchange(true, ordering: .relaxed)
@@ -120,7 +124,6 @@ package struct LimitCounts: @unchecked Sendable {
 
     func leave(_ key: UInt64) { part(of: key).pointee.withLock { $0.leave(key) } }
 
-    // For the agent.
 
     func reduce<Result: Sendable>(_ first: Result, _ body: (Result, borrowing LimitPart) -> Result) -> Result {
         (0..<Self.partCount).reduce(first) { result, index in parts[index].withLock { body(result, $0) } }
@@ -141,7 +144,7 @@ package struct LimitCounts: @unchecked Sendable {
         return uses
     }
 
-    /// Of all parts; see there.
+    /// Switches every shard to `mode`. Returns the unreported usage and the unused borrowed quota.
     func change(to mode: LimitMode, at now: Instant) -> (uses: [LimitUse], returned: [LimitQuestion]) {
         hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
         var (uses, returned): ([LimitUse], [LimitQuestion]) = ([], [])

@@ -1,14 +1,15 @@
 import Posix
 
-/// A `RouteRewrite` in plain memory: what backends are asked for in place of what clients ask for, and the way back.
+/// The compiled form of a `RouteRewrite`. It rewrites the path and host of requests, and reverses the rewrite in
+/// `Location` and `Set-Cookie`.
 struct PathRewrite {
-    /// The route's path, which clients know, and what backends know in its place; both empty for `/`.
+    /// The route's path prefix as clients see it. It is empty for `/`, as is `backendPrefix`.
     private let own: UnsafeRawBufferPointer
     private let replacement: UnsafeRawBufferPointer
     private let replacesPath: Bool
-    /// Empty: the one that was asked for.
+    /// The `Host` to send to the backend, or empty to keep the client's.
     private let host: UnsafeRawBufferPointer
-    /// Tells backends under which path clients know them.
+    /// The `X-Forwarded-Prefix` line that tells the backend its public path prefix.
     private let prefixLine: UnsafeRawBufferPointer
     private let segments: Int
 
@@ -22,7 +23,7 @@ struct PathRewrite {
         segments = PathSegments.count(of: path)
     }
 
-    /// Says what the head for the backend has in place of what came.
+    /// Records the rewritten host and path in `edits`, for the head that is sent to the backend.
     func apply(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         to edits: inout RequestEdits
@@ -44,9 +45,8 @@ struct PathRewrite {
         return UnsafeRawBufferPointer(start: text.utf8Start, count: 1)
     }
 
-    // The way back.
 
-    /// Writes the fields anew in which a backend speaks of its own paths and host, as far as clients know them otherwise.
+    /// Translates the backend's paths and host in `Location` and `Set-Cookie` back to those that clients use.
     func applyBack(
         to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestFacts,
         _ backend: SocketAddress?, into output: inout HeadOutput
@@ -56,7 +56,7 @@ struct PathRewrite {
             let isLocation = field.name.count == 8 && source.equals(field.name, "location")
             guard isLocation || field.name.count == 10 && source.equals(field.name, "set-cookie") else { continue }
             let value = UnsafeRawBufferPointer(rebasing: source[field.value.range])
-            // One that is folded over lines is the writer's to mend.
+            // Skip a folded value (obs-fold), which the response head writer repairs.
             if value.contains(.lineFeed) { continue }
             if isLocation {
                 output.write("Location: ")
@@ -70,7 +70,7 @@ struct PathRewrite {
         }
     }
 
-    /// Whether the way back depends on which backend has answered.
+    /// Whether `Location` contains the backend's IP address, so that rewriting it depends on which backend responded.
     static func namesBackend(
         _ backend: SocketAddress?, in fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer
     ) -> Bool {
@@ -81,7 +81,7 @@ struct PathRewrite {
         return false
     }
 
-    /// An address of another host than the backend stays as it is.
+    /// Writes a `Location` value as the client should see it. A URL for an unrelated host is left unchanged.
     private func writeBack(
         location value: UnsafeRawBufferPointer, _ facts: RequestFacts, _ backend: SocketAddress?,
         _ output: inout HeadOutput
@@ -93,15 +93,16 @@ struct PathRewrite {
         if isAsked, host.isEmpty {
             output.write(UnsafeRawBufferPointer(rebasing: value[..<place.authority.endIndex]))
         } else if place.isSecure, !facts.isSecure {
-            // It wants to be asked by HTTPS, at a port that only the operator knows.
+            // The backend redirects to HTTPS. Omit the port, because only the operator knows the public one.
             output.write("https://")
             output.write(facts.host)
         }
         writeBack(path: place.path, &output)
     }
 
-    /// `path` may have a query behind it. One that clients know already stays, as applications that heed X-Forwarded-Prefix
-    /// write it. What comes out begins with one slash: two would name a host.
+    /// Translates a backend path, which may include a query, to the public path. A path that already has the public
+    /// prefix is left alone, because applications that honor `X-Forwarded-Prefix` add it themselves. The result starts
+    /// with exactly one slash, since two would name a host.
     private func writeBack(path: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
         let isTranslated =
             replacesPath && (own.isEmpty || !path.begins(withSegments: own)) && path.begins(withSegments: replacement)
@@ -112,8 +113,8 @@ struct PathRewrite {
         output.write(UnsafeRawBufferPointer(rebasing: rest.dropFirst(slashes)))
     }
 
-    /// The Path attribute is translated. A Domain that is the host which only the backend has is left out: browsers would
-    /// refuse the cookie.
+    /// Writes a `Set-Cookie` value with its `Path` translated. A `Domain` equal to the rewritten host is removed,
+    /// because browsers would reject the cookie.
     private func writeBack(cookie value: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
         var start = 0
         while start < value.count {

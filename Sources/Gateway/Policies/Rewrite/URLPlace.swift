@@ -1,14 +1,14 @@
 import Posix
 
-/// An address of HTTP or an absolute path, as backends write it into Location.
+/// An HTTP(S) URL or an absolute path, parsed from a backend's `Location` field.
 struct URLPlace {
-    /// Empty for a path. Its indices are those of the whole address.
+    /// The URL's authority, or empty for a bare path. The slice's indices refer to the whole URL.
     private(set) var authority: Slice<UnsafeRawBufferPointer>
-    /// With query and fragment.
+    /// The path, including any query and fragment.
     private(set) var path: UnsafeRawBufferPointer
     private(set) var isSecure = false
 
-    /// Nil for other schemes, and for what is relative to the path that was asked for.
+    /// Returns nil for other schemes and for references that are relative to the request's path.
     init?(_ text: UnsafeRawBufferPointer) {
         var start = 0
         if text.begins(with: "https:") {
@@ -31,7 +31,7 @@ struct URLPlace {
         path = UnsafeRawBufferPointer(rebasing: text[end...])
     }
 
-    /// Whether it names this host, whatever the ports.
+    /// Whether the URL has the same host as the authority `other`, ignoring ports.
     func isHost(_ other: UnsafeRawBufferPointer) -> Bool {
         let (own, other) = (URLPlace.name(authority), URLPlace.name(other[...]))
         return !own.isEmpty && own.count == other.count
@@ -42,13 +42,13 @@ struct URLPlace {
         guard let address else { return false }
         return withUnsafeTemporaryAllocation(byteCount: 64, alignment: 1) { buffer in
             var output = HeadOutput(buffer)
-            // The port is not looked at.
+            // The port is only a placeholder, because the comparison ignores it.
             output.write(SocketAddress(ip: address, port: 1))
             return isHost(UnsafeRawBufferPointer(rebasing: buffer[..<(output.count ?? 0)]))
         }
     }
 
-    /// Without the port.
+    /// Returns the host part of an authority, without the port.
     private static func name(_ authority: Slice<UnsafeRawBufferPointer>) -> Slice<UnsafeRawBufferPointer> {
         if authority.first == UInt8(ascii: "[") {
             return authority[...(authority.firstIndex(of: UInt8(ascii: "]")) ?? authority.endIndex - 1)]
@@ -58,13 +58,12 @@ struct URLPlace {
 }
 
 extension UnsafeRawBufferPointer {
-    /// In any case of letters.
     fileprivate func begins(with text: StaticString) -> Bool {
         let count = text.utf8CodeUnitCount
         return self.count >= count && equals(0..<count, UnsafeRawBufferPointer(start: text.utf8Start, count: count))
     }
 
-    /// Whether a path begins with `prefix`, of which the last segment is a whole one here too.
+    /// Whether this path starts with `prefix` at a segment boundary.
     func begins(withSegments prefix: UnsafeRawBufferPointer) -> Bool {
         guard count >= prefix.count, self[..<prefix.count].elementsEqual(prefix) else { return false }
         if count == prefix.count { return true }

@@ -1,6 +1,6 @@
-/// A `RouteMirror` in plain memory.
+/// The compiled form of a `RouteMirror`: the upstream that gets copies of requests, and the percentage that is copied.
 struct MirrorRules {
-    /// Within the targets of the table.
+    /// The index of the mirror upstream in `RoutingTable.targets`.
     let target: Int32
     let percent: UInt32
 }

@@ -1,10 +1,11 @@
 import Glibc
 import Posix
 
-/// Sends each client to one of several upstreams, to the same one on every node.
+/// Assigns each client to one of several upstreams by weight, identically on every node.
 ///
-/// Of all shares that wins which draws the shortest time for the client, each at a rate in proportion to its weight. So the shares
-/// are as the weights say, and a share that grows takes clients from the others without moving any between those.
+/// This is weighted rendezvous hashing: each upstream draws an exponentially distributed time for the client, at a rate
+/// proportional to its weight, and the shortest time wins. Raising one weight therefore moves clients only to that
+/// upstream, never between the others.
 struct WeightedSplit {
     private struct Share {
         var seed: UInt64
@@ -14,7 +15,7 @@ struct WeightedSplit {
 
     private let shares: UnsafeBufferPointer<Share>
 
-    /// - Parameter targets: of the shares, in their order.
+    /// - Parameter targets: The index in `RoutingTable.targets` of each share's upstream, in the order of `shares`.
     init(_ shares: [WeightedUpstream], targets: [Int32], in memory: PlanMemory) {
         self.shares = memory.copy(
             zip(shares, targets).filter { $0.0.weight > 0 }.map { share, target in
@@ -23,7 +24,7 @@ struct WeightedSplit {
     }
 
     func target(for client: IPAddress) -> Int32 {
-        // A host changes the second half of its IPv6 address as it likes.
+        // Hash only the /64 prefix of an IPv6 address, because a host can change the rest at will.
         let hash = client.isIPv4 ? StableHash.hash(client) : mix(client.high)
         var best = (target: Int32(-1), time: Double.infinity)
         for share in shares {

@@ -1,4 +1,4 @@
-/// A `RequestText` in plain memory.
+/// A `Template` in arena memory, which workers can expand without allocating.
 struct CompiledText {
     private struct Part {
         var text: UnsafeRawBufferPointer
@@ -17,10 +17,10 @@ struct CompiledText {
             })
     }
 
-    /// It says nothing of a request.
+    /// Whether the template contains no variables.
     var isFixed: Bool { parts.allSatisfy { $0.variable == nil } }
 
-    /// - Parameter facts: nil only for fixed texts.
+    /// - Parameter variables: The values of the request. They may be nil only if the template is constant.
     func write(_ facts: RequestFacts?, as form: TextForm, to output: inout HeadOutput) {
         for part in parts {
             if let variable = part.variable, let facts {
@@ -31,8 +31,8 @@ struct CompiledText {
         }
     }
 
-    /// Writes an address to redirect to. Whatever a request says, its host is the operator's: no path can begin with two
-    /// slashes, which would name a host.
+    /// Expands the template as a redirect target. To prevent open redirects, a path never starts with two slashes,
+    /// which would let the request choose the host.
     func writeAddress(_ facts: RequestFacts, to output: inout HeadOutput) {
         guard let first = parts.first else { return }
         let isPath = first.variable.map { $0 == .path || $0 == .rest } ?? (first.text.first == .slash)
@@ -49,7 +49,8 @@ struct CompiledText {
             case .some(let variable):
                 let end = output.end
                 write(variable, facts, .address, &output)
-                // It can be empty.
+                // The variable may expand to nothing, in which case leading slashes must still be stripped from the
+                // next part.
                 isBegun = isBegun || output.end > end
             case nil where !isBegun:
                 let text = part.text.drop { $0 == .slash }
@@ -60,7 +61,7 @@ struct CompiledText {
         }
     }
 
-    /// The text without the slashes that it begins with: one is there.
+    /// Writes `text` without its leading slashes, because the path's first slash has already been written.
     private func writeBegin(_ text: UnsafeRawBufferPointer, _ isBegun: inout Bool, _ output: inout HeadOutput) {
         let text = text.drop { $0 == .slash }
         output.write(UnsafeRawBufferPointer(rebasing: text), as: .address)
@@ -78,7 +79,7 @@ struct CompiledText {
         case .scheme: output.write(facts.isSecure ? "https" : "http")
         case .client: output.write(facts.client)
         case .requestId: output.write(facts.requestID, as: form)
-        // In an address it is one segment of the path, or one parameter.
+        // In a URL, escape the consumer's name so that it stays a single path segment or query parameter.
         case .consumer: output.write(facts.consumer, as: form == .address ? .parameter : form)
         case .url:
             output.write(facts.isSecure ? "https%3A%2F%2F" : "http%3A%2F%2F")

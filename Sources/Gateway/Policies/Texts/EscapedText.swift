@@ -1,17 +1,16 @@
-/// Where a text of a request is put, so that it stays text there.
+/// The context into which request data is inserted, which determines how the data must be escaped.
 enum TextForm {
-    /// The value of a field, or plain text.
+    /// A header field value or a plain-text body.
     case plain
-    /// An address, behind its host.
+    /// The part of a URL after the authority.
     case address
-    /// The value of a parameter in the query of an address.
     case parameter
     case html
     case json
-    /// What the status of a gRPC call says.
+    /// The value of the `grpc-message` field.
     case callMessage
 
-    /// The form of a body, by its `Content-Type`.
+    /// Chooses the escaping for a body from its `Content-Type`.
     init(contentType: String) {
         let type = contentType.lowercased()
         self =
@@ -32,7 +31,8 @@ enum TextForm {
 }
 
 extension HeadOutput {
-    /// Writes what a request said. No parser lets control characters come; other than ASCII is percent-encoded everywhere.
+    /// Writes request data, escaped for `context`. The parsers have already rejected control characters, and non-ASCII
+    /// bytes are percent-encoded in every context.
     mutating func write(_ bytes: UnsafeRawBufferPointer, as form: TextForm) {
         for byte in bytes {
             if form.has(byte) {

@@ -1,9 +1,10 @@
-/// The path of a route within the path that came. Routes are found by the normal form, in which repeated slashes are one and
-/// fewer characters are encoded, so what is left open is found by counting segments.
+/// Locates the end of a route's prefix in the raw request path. Routes match the normalized path, in which slashes are
+/// merged and some escapes decoded, so the prefix is found by counting segments instead of bytes.
 enum PathSegments {
     static func count(of path: String) -> Int { path.split(separator: "/").count }
 
-    /// Where in `path` the part begins that follows so many segments: its end, or the last of the slashes there.
+    /// Returns the offset in `path` of what follows the first `segments` segments: the last of the slashes after them,
+    /// or the end of the path.
     static func rest(of path: UnsafeRawBufferPointer, behind segments: Int) -> Int {
         var index = 0
         for _ in 0..<segments {

@@ -1,14 +1,15 @@
 import Posix
 
-/// What the texts of a route can say of a request: a copy, so that it outlasts the request's head.
+/// The values of a request that a route's templates and policies can use. They are copied, so that they outlive the
+/// request head.
 struct RequestFacts {
-    /// How the copy begins. The texts lie behind it, in this order.
+    /// The fixed-size header of the copy, which holds the length of each string. The strings follow it in this order.
     private struct Measures {
         var authority: UInt32 = 0
-        /// The part of `authority` in front of the port.
+        /// The length of the authority without its port.
         var host: UInt32 = 0
         var path: UInt32 = 0
-        /// Where in the path that begins which the route leaves open.
+        /// The offset in the path of the part that follows the route's prefix.
         var rest: UInt32 = 0
         var query: UInt32 = 0
         var requestID: UInt32 = 0
@@ -20,20 +21,23 @@ struct RequestFacts {
 
     private let measures: Measures
     private let texts: UnsafeRawPointer
-    /// The name of who asks; not part of the copy, as it is known later.
+    /// The name of the authenticated consumer. It is not part of the copy, because authentication happens later.
     var consumer = UnsafeRawBufferPointer.empty
 
-    /// - Parameter copy: what `write` wrote, where the alignment is that of an allocation.
+    /// - Parameter copy: The bytes that `write` produced, aligned like a heap allocation.
     init(_ copy: UnsafeRawBufferPointer) {
         measures = copy.load(as: Measures.self)
         texts = copy.baseAddress! + MemoryLayout<Measures>.size
     }
 
-    /// Returns the number of bytes written to `buffer`, nil if they do not fit.
+    /// Copies the variables of a request into `buffer`.
+    ///
     /// - Parameters:
-    ///   - segments: of the path, that the route names.
-    ///   - isSecure: the client came by HTTPS, to the gateway or to a trusted proxy.
-    ///   - areTextsWanted: otherwise only host and scheme are, for addresses that a backend names.
+    ///   - segments: The number of segments in the route's path.
+    ///   - isSecure: Whether the client used HTTPS, either to the gateway or to a trusted proxy.
+    ///   - includesAllValues: If false, the authority is the only string copied, which is enough to rewrite a backend's
+    ///     `Location`.
+    /// - Returns: The number of bytes written, or nil if they do not fit.
     static func write(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ trace: RequestTrace,
         segments: Int, client: IPAddress, isSecure: Bool,
@@ -80,16 +84,16 @@ struct RequestFacts {
     var authority: UnsafeRawBufferPointer { text(at: 0, measures.authority) }
     var host: UnsafeRawBufferPointer { text(at: 0, measures.host) }
     var path: UnsafeRawBufferPointer { text(at: measures.authority, measures.path) }
-    /// Empty, or beginning with exactly one slash.
+    /// The path after the route's prefix. It is empty or starts with exactly one slash.
     var rest: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: path[Int(measures.rest)...]) }
-    /// Without its question mark.
+    /// The query without the leading question mark.
     var query: UnsafeRawBufferPointer { text(at: measures.authority + measures.path, measures.query) }
 
     var requestID: UnsafeRawBufferPointer {
         text(at: measures.authority + measures.path + measures.query, measures.requestID)
     }
 
-    /// Of the page that asks; empty when no browser said so.
+    /// The value of the request's `Origin` field, or empty if there is none.
     var origin: UnsafeRawBufferPointer {
         text(at: measures.authority + measures.path + measures.query + measures.requestID, measures.origin)
     }

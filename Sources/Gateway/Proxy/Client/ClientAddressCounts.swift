@@ -2,11 +2,11 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Roughly how many connections each client address has open, over all workers, in fixed memory and without locks.
+/// The approximate number of open connections per client address, across all workers. Lock-free and of fixed size.
 ///
-/// A count-min sketch (Cormode, Muthukrishnan 2005) of two rows: addresses that collide in both rows share a count,
-/// so it is never too low. The seed keeps outsiders from looking for collisions. IPv6 addresses count by /64, the
-/// least that a single client can be assumed to have.
+/// This is a count-min sketch (Cormode, Muthukrishnan 2005) with two rows. Addresses that collide in both rows share a
+/// count, so an estimate is never too low. The seed keeps attackers from searching for collisions. IPv6 addresses are
+/// counted per /64, the smallest prefix that a single client can be assumed to own.
 package final class ClientAddressCounts: Sendable {
     private static let rowLength: UInt64 = 1 << 15
 
@@ -20,7 +20,8 @@ package final class ClientAddressCounts: Sendable {
 
     deinit { counts.deallocate() }
 
-    /// Counts a connection unless its address has `limit` already; false then.
+    /// Counts a new connection from `address`. Returns false, without counting, if the address already has `limit`
+    /// connections.
     package func add(_ address: IPAddress, limit: Int) -> Bool {
         let (first, second) = places(address)
         let before = counts[first].pointee.add(1, ordering: .relaxed).oldValue
@@ -44,14 +45,13 @@ package final class ClientAddressCounts: Sendable {
     }
 }
 
-/// Atomics in plain memory.
 private struct UnsafeCounts: @unchecked Sendable {
     private let base: UnsafeMutablePointer<Atomic<Int>>
     private let count: Int
 
     init(count: Int) {
         self.count = count
-        // calloc leaves large zeroed memory untouched, and zero bytes are an atomic's 0.
+        // calloc does not touch the pages of a large allocation, and all-zero bytes are a valid atomic with value 0.
         base = calloc(count, MemoryLayout<Atomic<Int>>.stride)!.bindMemory(to: Atomic<Int>.self, capacity: count)
     }
 

@@ -1,7 +1,7 @@
 import Posix
 import Synchronization
 
-/// How many connections clients have open, over all workers: in all, and from one address.
+/// Limits the number of open client connections across all workers, both in total and per client address.
 final class ClientAdmission: Sendable {
     private let limit: Int
     private let total = Atomic<Int>(0)
@@ -12,7 +12,7 @@ final class ClientAdmission: Sendable {
         addresses = ClientAddressCounts(seed: seed)
     }
 
-    /// Counts a connection unless there are as many as there may be; false then.
+    /// Counts a new connection against the total limit. Returns false if the limit is reached.
     func enter() -> Bool {
         if total.add(1, ordering: .relaxed).newValue <= limit { return true }
         leave()
@@ -21,7 +21,7 @@ final class ClientAdmission: Sendable {
 
     func leave() { total.subtract(1, ordering: .relaxed) }
 
-    /// The same for one address.
+    /// Counts a new connection against the limit of its client address. Returns false if the limit is reached.
     func enter(from address: IPAddress, limit: Int) -> Bool { addresses.add(address, limit: limit) }
 
     func leave(from address: IPAddress) { addresses.remove(address) }

@@ -1,45 +1,44 @@
 import Posix
 import VirtualIP
 
-/// A client's connection. What belongs to one request is in `Request`.
+/// A worker's state for one client connection or HTTP/2 stream. Per-request state is in `Request`.
 struct ClientConnection {
     enum State {
-        /// A proxy is about to say whose connection this is.
         case introducing
-        /// Its first bytes will show which version it speaks.
+        /// The first bytes from the client will show whether it speaks HTTP/1 or HTTP/2.
         case greeting
-        /// It takes requests.
+        /// The connection accepts HTTP/1 requests.
         case open
-        /// It speaks HTTP/2: its requests come on streams, which have places of their own.
+        /// The connection speaks HTTP/2. Requests arrive on streams, each of which has a slot of its own.
         case carrying
-        /// The last request is over; the last bytes are on their way to the kernel.
+        /// The last request has ended, and the remaining output is being handed to the kernel.
         case closing
-        /// FIN was sent; what the client still sends is read and dropped, so that no RST overtakes the response.
+        /// FIN has been sent. Further input is read and discarded, so that no RST overtakes the response.
         case lingering
-        /// Closed; the slot waits for the engine to let go of it.
+        /// The connection is closed, but the engine has not released its slot yet.
         case closed
     }
 
-    /// What the connection's deadline is for.
+    /// The kind of timeout that is currently armed on a client connection.
     enum Timer {
         case none, introduction, requestHead, keepAlive, lull, write, linger, lastBytes, sign
     }
 
-    /// What the guard has of the connection.
+    /// Tracks whether the guard process holds a copy of this connection's descriptor.
     struct Custody {
         enum Rest {
-            /// A request began since it was last looked at, or it never was.
+            /// The connection has not been scanned yet, or has started a request since the last scan.
             case unknown
             case seenOnce
-            /// At rest, and of no use to the guard.
+            /// The connection is idle, but its local address is not one whose connections the guard stores.
             case ownAlone
-            /// At rest, and the guard knows.
+            /// The connection is idle, and the guard has been notified of that.
             case guarded
         }
 
-        /// Of the descriptor that it was given, 0 for none.
+        /// The generation under which the descriptor was passed to the guard, or 0 if it was not passed.
         var generation: UInt64 = 0
-        /// Which guard it was that has it, or has no use for it.
+        /// Identifies the guard process to which this state applies. The value changes when the guard restarts.
         var guardNumber: UInt64 = 0
         var rest = Rest.unknown
 
@@ -51,51 +50,50 @@ struct ClientConnection {
         }
     }
 
-    /// What to do once the pending send is with the kernel.
+    /// Actions to perform once the kernel has accepted the pending send.
     struct AfterSend: OptionSet {
         let rawValue: UInt8
         static let receiveFromUpstream = AfterSend(rawValue: 1 << 0)
         static let nextRequest = AfterSend(rawValue: 1 << 1)
     }
 
-    /// Who is at the other end, or whoever a proxy there has named.
+    /// The remote address of the socket, or the client address from the PROXY header if there was one.
     var peer: SocketAddress
     let listener: ListenerID
-    /// Its connection is secured.
     var isSecure = false
-    /// Of the listener's settings when it connected.
+    /// The listener's HTTPS redirect port at the time the client connected, or 0 for no redirect.
     var redirectPort: UInt16 = 0
     var listenerName: UInt64 = 0
-    /// Another node could go on with it: it is neither secured nor introduced.
+    /// Whether another node could take over this connection. TLS, HTTP/2 and a PROXY header each rule that out.
     var isPortable = true
-    /// Of a stream: the connection that it is on.
+    /// For an HTTP/2 stream, the slot of the connection that it belongs to; otherwise `.none`.
     var carrier = Slot.none
-    /// Open ones on it.
     var streams: UInt32 = 0
-    /// Counted as a connection of the peer's address. Requests of a trusted proxy count for their own.
+    /// Whether this connection counts against the connection limit of the peer's address. For a trusted proxy, each
+    /// request counts against its own client's address instead.
     var isPeerCounted = false
     var state = State.open
     var timer = Timer.keepAlive
     var afterSend: AfterSend = []
-    /// Under way on it; none between two, and unless it is open.
+    /// The request in flight. It is `.none` between requests and in every state but `.open`.
     var request = RequestSlot.none
-    /// When the latest one began whose head could be read.
+    /// The start time of the most recent request whose head could be parsed.
     var latestRequest = Instant.zero
     var session = HTTP1Session()
     var parse = ParseProgress()
-    /// As much as there is of a request head that is longer than an engine holds.
+    /// The part received so far of a request head that is too long for the engine to buffer.
     var longHead = HeldBytes.none
-    /// Accepted while its address retires. With HTTP/1.1 it has one request.
+    /// Whether the connection was accepted while its virtual address was moving to another node. Over HTTP/1.1, it
+    /// serves only one request.
     var isLate = false
-    /// Somebody waits for the end of its request.
+    /// Whether a pending connection migration is waiting for this connection's request to end.
     var isAwaited = false
-    /// What a pending send still had to do when its deadline was set.
+    /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.
     var unsentAtCheck = 0
     var shared = SharedPosition()
-    /// Bytes received that no request has counted yet.
+    /// Received bytes that have not been attributed to a request yet.
     var receivedBytes: UInt64 = 0
     var custody = Custody()
-    /// Bytes read and dropped while lingering.
     var lingered = 0
 
     init(peer: SocketAddress, listener: ListenerID) {
@@ -103,7 +101,7 @@ struct ClientConnection {
         self.listener = listener
     }
 
-    /// A stream, which ends with its response.
+    /// Creates the state of an HTTP/2 stream on `connection`. A stream ends with its response.
     init(streamOn slot: Slot, _ connection: ClientConnection) {
         self.init(peer: connection.peer, listener: connection.listener)
         carrier = slot
@@ -118,11 +116,11 @@ struct ClientConnection {
     @inline(__always)
     var isStream: Bool { carrier != .none }
 
-    /// Between two requests: nothing of the next one was taken from the engine.
+    /// Whether no request is in flight and no part of the next one has been consumed from the engine.
     @inline(__always)
     var isBetweenRequests: Bool { request == .none && longHead.base == nil }
 
-    /// It is not about to end.
+    /// Whether the connection is neither closing nor closed.
     var isServed: Bool {
         switch state {
         case .introducing, .greeting, .open, .carrying: true

@@ -1,6 +1,6 @@
 import Synchronization
 
-/// What became of a worker's connections that a proxy had to introduce: only its thread writes, any thread reads.
+/// Counts the PROXY headers that a worker accepted and refused. Only the worker's thread writes; any thread may read.
 struct IntroductionCounters: ~Copyable {
     let accepted = Atomic<UInt64>(0)
     let refused = CaseCounters<ProxyHeaderFault>()

@@ -1,10 +1,10 @@
 import Glibc
 
-/// A buffer on loan from a `BufferPool`, with the bytes that are in use.
+/// A buffer borrowed from a `BufferPool`, together with the range of its bytes that is in use.
 struct HeldBytes: BitwiseCopyable {
     enum Size: UInt32 {
         case tiny, small, large
-        /// Of a length of its own, not kept for reuse.
+        /// The largest size class. Such a buffer is allocated on demand and never pooled.
         case huge
     }
 
@@ -12,7 +12,7 @@ struct HeldBytes: BitwiseCopyable {
     private static let startMask: UInt32 = 1 << sizeShift - 1
 
     private(set) var base: UnsafeMutableRawPointer?
-    /// The offset of the first byte in use, and above it the size of the buffer.
+    /// The offset of the first used byte in the low 30 bits, and the size class in the top two.
     private var startAndSize: UInt32
     private(set) var count: UInt32
 
@@ -36,7 +36,6 @@ struct HeldBytes: BitwiseCopyable {
     @inline(__always)
     private var start: Int { Int(startAndSize & HeldBytes.startMask) }
 
-    /// Bytes that can be written behind those in use.
     var room: Int { base == nil ? 0 : BufferPool.capacity(size) - start - Int(count) }
 
     @inline(__always)
@@ -53,20 +52,19 @@ struct HeldBytes: BitwiseCopyable {
         count -= UInt32(removed)
     }
 
-    /// The bytes in use, to be changed in place.
     var writable: UnsafeMutableRawBufferPointer {
         UnsafeMutableRawBufferPointer(start: base.map { $0 + start }, count: Int(count))
     }
 
-    /// Counts bytes that were written behind those in use.
+    /// Extends the used range over `added` bytes that the caller has written after it.
     @inline(__always)
     mutating func grow(by added: Int) { count += UInt32(added) }
 
-    /// Where room begins; there must be some.
+    /// The address just past the used bytes. The buffer must be allocated.
     @inline(__always)
     fileprivate var end: UnsafeMutableRawPointer { base! + start + Int(count) }
 
-    /// Writes behind the bytes in use; there must be room.
+    /// Appends `bytes`, which must fit into `freeSpace`.
     fileprivate mutating func write(_ bytes: UnsafeRawBufferPointer) {
         guard let source = bytes.baseAddress, let base else { return }
         (base + start + Int(count)).copyMemory(from: source, byteCount: bytes.count)
@@ -74,21 +72,22 @@ struct HeldBytes: BitwiseCopyable {
     }
 }
 
-/// Three classes of buffers, kept in last-in first-out lists so that the warmest is used next.
+/// A pool of buffers in three size classes. The free lists are LIFO, so the buffer most likely to be in the CPU cache
+/// is reused first.
 struct BufferPool: ~Copyable {
-    /// Most messages without a body. They lie densely, so that hundreds of them share the processor's caches.
+    /// Large enough for most messages without a body, and small enough that hundreds of these buffers fit into the CPU
+    /// caches.
     static let tinyCapacity = 2 << 10
-    /// The longest head that an engine holds, and what a gateway adds to it.
+    /// Large enough for the longest head that an engine buffers, plus the fields that the gateway adds.
     static let smallCapacity = Scratch.unreadCapacity + 4096
-    /// More than an engine can have received for one connection before it stops receiving, and more than two heads of the
-    /// greatest length.
+    /// Exceeds both what an engine can receive for one connection before it stops receiving and two heads of the
+    /// maximum length.
     static let hugeCapacity = 4 << 20
 
     private var tiny: FreeList
     private var small: FreeList
     private var large: FreeList
     private let relaxedBytes: Int
-    /// Bytes in buffers on loan, each at its full size.
     private(set) var lentBytes = 0
 
     init(_ limits: MemoryLimits) {
@@ -106,19 +105,21 @@ struct BufferPool: ~Copyable {
 
     var isShort: Bool { lentBytes > relaxedBytes }
 
-    /// Gives back to the allocator what nobody needed since the last call: after a peak it would lie there for ever.
+    /// Frees the buffers that stayed unused since the last call. Otherwise the memory of a load peak would never be
+    /// returned.
     mutating func tidy() {
         tiny.tidy()
         small.tidy()
         large.tidy()
     }
 
-    /// A buffer for the longest head, with as much room in front of it: there it is written anew.
+    /// Returns a buffer for a head of the maximum length, with equally large headroom into which the head can be
+    /// rewritten.
     mutating func takeLong() -> HeldBytes {
         HeldBytes(base: take(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
     }
 
-    /// A buffer of `Scratch.total` bytes.
+    /// Returns a buffer of `ScratchBuffer.total` bytes.
     mutating func takeLarge() -> UnsafeMutableRawPointer { take(.large) }
 
     @inline(__always)
@@ -165,7 +166,7 @@ struct BufferPool: ~Copyable {
         return count <= Scratch.total ? .large : .huge
     }
 
-    /// Copies bytes into a buffer of the size that fits.
+    /// Copies `bytes` into a buffer of the smallest size class that fits.
     mutating func hold(copyOf bytes: UnsafeRawBufferPointer) -> HeldBytes {
         let size = size(for: bytes.count)
         let base = take(size)
@@ -173,14 +174,15 @@ struct BufferPool: ~Copyable {
         return HeldBytes(base: base, count: bytes.count, size: size)
     }
 
-    /// Copies bytes behind those that are held, into a larger buffer where they need one.
+    /// Appends `bytes` to `buffer`, moving it to a larger size class if necessary.
     mutating func append(_ bytes: UnsafeRawBufferPointer, to held: inout HeldBytes) {
         guard !bytes.isEmpty, let source = bytes.baseAddress else { return }
         reserve(bytes.count, behind: &held).copyMemory(from: source, byteCount: bytes.count)
         held.grow(by: bytes.count)
     }
 
-    /// Room for so many bytes behind those that are held, in a larger buffer where they need one. They count once `held` has grown.
+    /// Returns space for `count` bytes at the end of `buffer`, moving it to a larger size class if necessary. Call
+    /// `grow(by:)` after writing the bytes.
     @inline(__always)
     mutating func reserve(_ count: Int, behind held: inout HeldBytes) -> UnsafeMutableRawPointer {
         if held.room < count { enlarge(&held, by: count) }
@@ -195,19 +197,18 @@ struct BufferPool: ~Copyable {
         held = larger
     }
 
-    /// Gives the first bytes away; a buffer without any goes back.
+    /// Discards the first `count` bytes of `buffer`, and releases the buffer if it becomes empty.
     mutating func removeFirst(_ count: Int, of held: inout HeldBytes) {
         held.removeFirst(count)
         if held.isEmpty { giveBack(&held) }
     }
 }
 
-/// A bounded stack of free buffers.
 private struct FreeList {
     private let entries: UnsafeMutablePointer<UnsafeMutableRawPointer>
     private let limit: Int
     private var count = 0
-    /// The fewest that there were since the last `tidy`.
+    /// The smallest number of free buffers since the last `trim`.
     private var unneeded = 0
 
     init(limit: Int) {
@@ -223,7 +224,7 @@ private struct FreeList {
         return entries[count]
     }
 
-    /// Frees as many as lay unused all the time, the coldest first.
+    /// Frees the buffers that stayed unused since the last call, which are those at the bottom of the stack.
     mutating func tidy() {
         for index in 0..<unneeded { entries[index].deallocate() }
         count -= unneeded

@@ -3,91 +3,93 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// What an engine knows of one slot's socket. All zero while the slot is free.
+/// An engine's state for the socket in one slot. All fields are zero while the slot is free.
 struct Channel: BitwiseCopyable {
     struct Flags: OptionSet, BitwiseCopyable {
         let rawValue: UInt32
         static let open = Flags(rawValue: 1 << 0)
         static let connecting = Flags(rawValue: 1 << 1)
-        /// The kernel may have bytes: set by an event, cleared by a short read.
+        /// The socket may have input. A readiness event sets this flag, and a short read clears it.
         static let readable = Flags(rawValue: 1 << 2)
         static let writable = Flags(rawValue: 1 << 3)
-        /// The peer's FIN has arrived, behind whatever is still unread.
+        /// The peer's FIN has arrived. Unread data may still precede it.
         static let ended = Flags(rawValue: 1 << 4)
         static let errored = Flags(rawValue: 1 << 5)
         static let errorReported = Flags(rawValue: 1 << 6)
-        /// The end was told, or received.
+        /// The peer's FIN has been reported, either as `peerClosed` or as the EOF of a receive.
         static let endReported = Flags(rawValue: 1 << 21)
-        /// Used again, and nothing was sent yet.
+        /// The connection was taken from the idle pool, and nothing has been sent on it since.
         static let resumed = Flags(rawValue: 1 << 24)
-        /// Something had come before the first send: nothing is sent any more. With `muteUntold` that is still to be told.
+        /// Unsolicited input arrived on a reused connection before its first send, so all sends are dropped.
+        /// `taintUnreported` is also set until `reuseFailed` has been reported.
         static let mute = Flags(rawValue: 1 << 25)
         static let muteUntold = Flags(rawValue: 1 << 26)
         static let wantsReceive = Flags(rawValue: 1 << 7)
-        /// The receive is to wait for bytes that were not seen yet.
+        /// The pending receive must wait for new bytes; the unread bytes alone do not complete it.
         static let wantsMore = Flags(rawValue: 1 << 8)
-        /// Linked in the ready list.
+        /// The slot is linked into the ready list.
         static let queued = Flags(rawValue: 1 << 9)
-        /// Closed, and its `closed` is still to be reported.
+        /// The socket is closed, but the `closed` completion has not been reported yet.
         static let closing = Flags(rawValue: 1 << 10)
-        /// FIN is to follow `outbox`.
+        /// FIN is to be sent once `outbox` has drained.
         static let finishing = Flags(rawValue: 1 << 17)
-        /// To be closed as soon as everything sent is with the kernel.
+        /// The socket is to be closed as soon as the kernel has accepted all output.
         static let closesWhenSent = Flags(rawValue: 1 << 18)
-        /// Let go of, as soon as the kernel does nothing for it any more.
+        /// The socket is to be detached as soon as no kernel operation is in flight for it.
         static let detaching = Flags(rawValue: 1 << 19)
 
-        /// Another process has a descriptor of the socket.
+        /// Another process holds a descriptor of the same socket.
         static let shared = Flags(rawValue: 1 << 20)
 
-        // Of a `RingEngine` only.
+        // Only `IOUringEngine` uses the following flags.
 
-        /// The kernel receives into provided buffers, whether the bytes are wanted or not.
+        /// A multishot receive is active: the kernel fills provided buffers whether or not the worker has asked for
+        /// input.
         static let armed = Flags(rawValue: 1 << 11)
-        /// `armed` is being ended.
+        /// The multishot receive is being canceled.
         static let disarming = Flags(rawValue: 1 << 12)
-        /// Much came at once: received by a system call of its own into one large buffer.
+        /// A large burst arrived, so the socket is read with direct system calls into one large buffer.
         static let bulky = Flags(rawValue: 1 << 13)
         static let pollsInput = Flags(rawValue: 1 << 14)
         static let pollsOutput = Flags(rawValue: 1 << 15)
-        /// The kernel is working on `outbox`.
+        /// A send of `outbox` is in flight in the kernel.
         static let sending = Flags(rawValue: 1 << 16)
-        /// The peer's end is to be told although nothing is to be received.
+        /// The peer's FIN must be reported even though no receive is pending.
         static let watched = Flags(rawValue: 1 << 22)
         static let pollsEnd = Flags(rawValue: 1 << 23)
-        /// The kernel does something for the socket.
+        /// The flags that each indicate an io_uring operation in flight for the socket.
         static let underWay: Flags = [.armed, .disarming, .pollsInput, .pollsOutput, .pollsEnd, .sending]
 
-        /// Nothing new may be begun for the socket: its descriptor may be somebody else's soon.
+        /// Whether the socket is being closed or detached. No new operation may start, because its descriptor may soon
+        /// be reused.
         var isLeaving: Bool { !isDisjoint(with: [.closing, .closesWhenSent, .detaching]) }
     }
 
     var descriptor: Int32
-    /// Counts the closings of this slot.
+    /// Incremented each time this slot is closed, so that stale events can be recognized.
     var generation: UInt32
     var nextReady: UInt32
     var flags: Flags
-    /// Of the receive that is wanted.
     var receiveLimit: UInt32
-    /// The splice that the slot takes part in, 0 for none.
+    /// The splice whose source or target this slot is, or 0 for none.
     var splice: UInt32
-    /// Bytes that the kernel did not take yet; not empty while a send is pending.
+    /// Output that the kernel has not accepted yet. It is non-empty while a send is pending.
     var outbox: HeldBytes
     var unread: HeldBytes
-    /// What is to be sent after `outbox`.
+    /// Output that is queued after `outbox`.
     var backlog: HeldBytes
-    /// The last batch with a send of this slot, and its place there.
+    /// The number of the last `SendBatch` that held a send for this slot. `batchIndex` locates the send in that batch.
     var batch: UInt32
     var batchPlace: UInt32
-    /// Why sending failed; 0 if it did not, or that was told.
+    /// The errno of a failed send that has not been reported yet, or 0.
     var sendError: Int32
 
-    // Of a `RingEngine` only.
+    // Only `IOUringEngine` uses the following field.
 
-    /// The same of receiving.
+    /// The errno of a failed receive, or 0.
     var receiveError: Int32
 
-    /// The slot is free. `outbox` and `backlog` are empty.
+    /// Frees the slot and returns its socket with any unread input. `outbox` and `backlog` must be empty.
     mutating func detach(_ pool: inout BufferPool) -> DetachedSocket {
         let detached = DetachedSocket(descriptor: descriptor, unread: Array(unread.bytes))
         pool.giveBack(&unread)
@@ -111,14 +113,14 @@ struct Channel: BitwiseCopyable {
         if unsentBytes > 0 { flags.insert(.finishing) } else { shutdown(descriptor, Int32(SHUT_WR)) }
     }
 
-    /// To be called before the descriptor is closed.
+    /// Sets up the socket for a graceful close or a reset. Call this before closing the descriptor.
     @inline(__always)
     func prepareToClose(_ manner: CloseManner) {
         switch manner {
         case .orderly: break
         case .reset: Socket.resetWhenClosed(descriptor)
         }
-        // A close alone does not end a connection of which another process has a descriptor.
+        // close(2) alone does not end a connection while another process holds a descriptor of it.
         guard flags.contains(.shared) else { return }
         switch manner {
         case .orderly: shutdown(descriptor, Int32(SHUT_RDWR))
@@ -128,7 +130,7 @@ struct Channel: BitwiseCopyable {
 
     @inline(__always)
     mutating func note(_ readiness: Readiness) {
-        // The set operations of `Readiness` are calls into another module, several for each event.
+        // Test the raw bits, because the set operations of `Readiness` would be several cross-module calls per event.
         let events = readiness.rawValue
         if events & EPOLLIN.rawValue != 0 { flags.insert(.readable) }
         if events & EPOLLOUT.rawValue != 0 { flags.insert(.writable) }
@@ -137,13 +139,14 @@ struct Channel: BitwiseCopyable {
         if events & EPOLLERR.rawValue != 0 { flags.formUnion([.readable, .writable, .errored]) }
     }
 
-    /// How much may be received behind what is unread.
     var roomForMore: Int {
         precondition(unread.count < Scratch.unreadCapacity, "more is wanted although no more can be held")
         return min(Scratch.headCapacity, Scratch.unreadCapacity - Int(unread.count))
     }
 
-    /// - Parameter more: `wantsMore` or nothing.
+    /// Marks a receive of at most `limit` bytes as pending.
+    ///
+    /// - Parameter more: Either `wantsMore` or the empty set.
     @inline(__always)
     mutating func wantReceive(limit: Int, _ more: Flags) {
         precondition(flags.contains(.open), "the slot is not open")
@@ -152,14 +155,14 @@ struct Channel: BitwiseCopyable {
         receiveLimit = UInt32(limit)
     }
 
-    /// Whether a receive that was asked for can go on without a further event.
+    /// Whether a pending receive can make progress without another readiness event.
     @inline(__always)
     var canReceive: Bool {
         guard flags.contains(.wantsReceive) else { return false }
         return flags.contains(.readable) || (!unread.isEmpty && !flags.contains(.wantsMore))
     }
 
-    /// Whether what comes now goes to whoever wants to receive: nothing that came earlier is to be delivered first.
+    /// Whether newly arrived bytes can complete the pending receive, with no earlier input to be delivered first.
     @inline(__always)
     var takesNewBytes: Bool {
         flags.contains(.wantsReceive) && (unread.isEmpty || flags.contains(.wantsMore))
@@ -178,7 +181,7 @@ struct Channel: BitwiseCopyable {
     @inline(__always)
     var hasUntoldEnd: Bool { flags.contains(.ended) && flags.isDisjoint(with: [.endReported, .wantsReceive]) }
 
-    /// Whether something of the peer waits to be received: bytes, the end or a loss.
+    /// Whether data, an EOF or an error is waiting to be received. Peeks at the socket if nothing is buffered.
     func hasInput() -> Bool {
         if !unread.isEmpty { return true }
         var byte: UInt8 = 0

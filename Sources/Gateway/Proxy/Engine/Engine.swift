@@ -1,150 +1,160 @@
 import Posix
 import VirtualIP
 
-/// Something that an engine has finished.
+/// A finished I/O operation or another event that an engine reports to its worker.
 package enum Completion {
-    /// A connection waits to be adopted; whoever takes the completion owns the descriptor.
+    /// A connection was accepted. The receiver of this completion owns the descriptor and must adopt or close it.
     case accepted(ListenerID, descriptor: Int32, peer: SocketAddress)
-    /// No connection could be taken, with the errno. The listener has stopped accepting.
+    /// Accepting a connection failed with the given errno. The listener has stopped accepting.
     case acceptFailed(ListenerID, code: Int32)
-    /// All connections that waited on a listener have been taken; sent once, after `finishAccepting`.
+    /// The listener's accept queue is empty. Reported once, after `finishAccepting`.
     case acceptFinished(ListenerID)
     case connected(Slot)
     case connectFailed(Slot, code: Int32)
-    /// The bytes stay valid until the next completion is asked for. `Scratch.headroom` bytes in front of them
-    /// and `Scratch.tailroom` bytes behind them may be overwritten.
+    /// Data was received. The bytes stay valid until the next call of `next()`. The receiver may overwrite
+    /// `ScratchBuffer.headroom` bytes before them and `ScratchBuffer.tailroom` bytes after them.
     case received(Slot, UnsafeMutableRawBufferPointer)
-    /// The peer will send no more.
     case receivedEnd(Slot)
     case receiveFailed(Slot, code: Int32)
-    /// All bytes that were not with the kernel at once are so now.
+    /// The kernel has now accepted all output that was pending.
     case sent(Slot)
     case sendFailed(Slot, code: Int32)
-    /// All bytes of a splice from this slot are with the target's kernel.
+    /// A splice from this slot has handed all its bytes to the target socket.
     case spliced(Slot)
-    /// The peer reset the connection while no receive was under way. Bytes that came earlier may still be read.
+    /// The peer reset the connection while no receive was pending. Data that arrived earlier can still be read.
     case reset(Slot)
-    /// The peer's end has come while no receive was under way, behind bytes that may still be read. Told once.
+    /// The peer's FIN arrived while no receive was pending. Data that precedes it can still be read. Reported once.
     case ended(Slot)
-    /// Something had come from the peer before the first send after `resume`. Nothing was sent since, nor will be.
+    /// Unsolicited input arrived between `markReused` and the first send. Nothing has been or will be sent on the
+    /// connection.
     case notResumed(Slot)
-    /// The last completion of a slot: its number may be used again.
+    /// The last completion of a slot, after which the slot may be reused.
     case closed(Slot)
-    /// The engine does nothing for the slot's socket any more; `takeDetached` is to follow at once.
+    /// The engine has no operation in flight for the slot's socket anymore. The caller must call `takeDetached` next.
     case detached(Slot)
-    /// A client has begun a request on a stream of this connection: `adoptStream` or `refuseStream` is to follow at once.
+    /// A client opened a stream on this HTTP/2 connection. The caller must call `adoptStream` or `refuseStream` next.
     case opened(on: Slot)
-    /// Nothing more is served on a connection of HTTP/2, and the client was told so: it is to be closed.
+    /// The HTTP/2 connection serves no more streams, and the peer has been notified. The caller must close it.
     case finished(Slot)
-    /// The mailbox's descriptor was signalled.
+    /// The worker's mailbox was signaled.
     case woken
 }
 
 package enum SendOutcome {
-    /// All bytes are with the kernel, or will be with the end of this turn. What then turns out not to have been
-    /// taken is sent later; a failure is told by `sendFailed`.
+    /// The kernel has accepted all bytes, or gets them at the end of this turn. If that batched send is short, the
+    /// remainder is sent later; if it fails, `sendFailed` is reported.
     case done
-    /// The engine keeps what is left; `Completion.sent` or `sendFailed` follows.
+    /// The engine has buffered the unsent remainder and will report `sent` or `sendFailed`.
     case pending
     case failed(code: Int32)
 }
 
-/// Moves bytes for one thread: operations are started by slot, and their completions are taken one by one.
+/// The socket I/O of one worker thread. The worker starts operations by slot and fetches their completions one at a
+/// time.
 ///
-/// The interface has the shape of io_uring, so that connection logic is the same on every engine. Memory never
-/// changes hands: bytes given to `send` and `unread` may be reused when the call returns.
+/// The interface is modeled on io_uring, so that connection logic is the same for every engine. Memory never changes
+/// owners: bytes passed to `send` and `unread` may be reused as soon as the call returns.
 package protocol Engine: ~Copyable {
     /// - Parameters:
-    ///   - capacity: Slots that may be open at once; every slot's index is below it.
-    ///   - clients: The slots below it are clients', the others backends'.
+    ///   - capacity: The number of slots. Every slot index is less than this.
+    ///   - clients: The number of client slots, which come first. The remaining slots are for backends.
     ///   - wake: A descriptor whose readability is reported as `woken`.
     init(capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits) throws(SystemError)
 
-    /// Waits until something can be completed, or until `deadline`.
+    /// Blocks until a completion is available or `deadline` has passed.
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError)
 
-    /// The next completion, nil when the share of work of this turn is done.
+    /// Returns the next completion, or nil if there is none or this turn's budget is used up.
     mutating func next() -> Completion?
 
-    /// Begins to accept on a listening socket, which stays the caller's.
+    /// Starts accepting connections on a listening socket. The caller keeps ownership of the descriptor.
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError)
-    /// Stops accepting for now, leaving connections to wait in the kernel's queue.
+    /// Stops accepting temporarily. New connections wait in the kernel's accept queue.
     mutating func pauseAccepting(on listener: ListenerID)
     mutating func resumeAccepting(on listener: ListenerID)
-    /// Takes the connections that already wait and then reports `acceptFinished`.
+    /// Accepts the connections that are already queued, and then reports `acceptFinished`.
     mutating func finishAccepting(on listener: ListenerID)
-    /// Forgets the listener. Its descriptor may be closed afterwards.
+    /// Unregisters the listener. Its descriptor may be closed afterwards.
     mutating func removeListener(_ listener: ListenerID)
 
-    /// Takes over an accepted descriptor, closing it when that fails.
+    /// Takes ownership of an accepted descriptor and assigns it to `slot`. Closes the descriptor on failure.
     mutating func adopt(_ descriptor: Int32, as slot: Slot) throws(SystemError)
     mutating func connect(_ slot: Slot, to address: SocketAddress) throws(SystemError)
 
-    /// Asks for one `received`, `receivedEnd` or `receiveFailed`. Bytes that were unread come first and at once.
-    /// `limit`: how many bytes it may bring, at most `Scratch.capacity`. It brings less when the worker is short of
-    /// memory.
+    /// Requests one `received`, `receivedEOF` or `receiveFailed` completion. Bytes put back with `unread` are delivered
+    /// first, without waiting.
+    ///
+    /// - Parameter limit: The maximum number of bytes to deliver, at most `ScratchBuffer.capacity`. The engine delivers
+    ///   less under memory pressure.
     mutating func receive(_ slot: Slot, limit: Int)
-    /// Like `receive`, but completes only when bytes have come that were not seen yet; unread ones are in front.
-    /// There must be less than `Scratch.unreadCapacity` of those.
+    /// Like `receive`, but completes only when new bytes have arrived. They are delivered after the unread bytes, of
+    /// which there must be fewer than `ScratchBuffer.unreadCapacity`.
     mutating func receiveMore(_ slot: Slot)
-    /// Has `ended` and `reset` told although nothing is to be received for now.
+    /// Makes the engine report `peerClosed` and `reset` even while no receive is pending.
     mutating func watch(_ slot: Slot)
-    /// The peer is about to be asked something again. If it has said anything by then, nobody could tell that from the
-    /// answer: `notResumed` follows in place of what would be received. The kernel is asked once for all sends of a turn.
+    /// Announces that an idle connection is about to carry another request. Input that arrives before the request is
+    /// sent could be mistaken for the response, so the engine reports `reuseFailed` instead of delivering it. One
+    /// system call checks all reused connections of a turn.
     mutating func resume(_ slot: Slot)
-    /// Whether `notResumed` was told, or will be.
+    /// Whether unsolicited input arrived on a reused connection, so that `reuseFailed` has been or will be reported.
     func isMute(_ slot: Slot) -> Bool
-    /// Puts bytes of the last `received` back.
+    /// Puts back unconsumed bytes of the last `received` completion, to be delivered again by the next receive.
     mutating func unread(_ slot: Slot, _ bytes: UnsafeRawBufferPointer)
-    /// Sends all of `bytes`. No other send of the slot may have been `.pending`, unless `sent` came since.
+    /// Sends all of `bytes`. If an earlier send on the slot returned `.pending`, `sent` must have been reported since.
     mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome
-    /// Moves the next `count` bytes of `source` to `target` without looking at them. Nothing of `source` may have been put
-    /// back or be being received, and no send of `target` pending. `spliced` follows, or the failure of either side, after
-    /// which what is left is lost. False when the next bytes are better received and sent, or have to be.
+    /// Moves the next `count` bytes from `source` to `target` inside the kernel. `source` must have no unread bytes and
+    /// no pending receive, and `target` no pending send. The engine then reports `spliced`, or a failure of either
+    /// side, in which case the remaining bytes are lost.
+    ///
+    /// - Returns: False if the caller should copy the next bytes with `receive` and `send` instead.
     mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool
-    /// Bytes that the splice from `source` still has to move, or had when it failed, until `source` is closed; 0 when
-    /// there is none.
+    /// The number of bytes that the splice from `source` has not moved, or 0 if there is no splice. After a failure,
+    /// the value stays available until `source` is closed.
     func unsplicedBytes(_ source: Slot) -> UInt64
-    /// Whether the splice from `source` waits for its target rather than for its source.
+    /// Whether the splice from `source` is waiting for its target to become writable, rather than for input.
     func isSpliceHeldUp(_ source: Slot) -> Bool
-    /// Sends a FIN behind everything that was sent.
+    /// Half-closes the connection: sends FIN after all pending output.
     mutating func finishSending(_ slot: Slot)
-    /// Closes at once. No completion follows but `closed`.
+    /// Closes the socket immediately. The only completion that follows is `closed`.
     mutating func close(_ slot: Slot, _ manner: CloseManner)
-    /// Closes orderly as soon as everything sent is with the kernel; `close` may cut that short. The FIN goes out with the
-    /// last bytes where it can, which spares both sides a packet. No completion follows but `closed`, `reset` or `ended`.
+    /// Closes the socket gracefully once the kernel has accepted all output; `close` can still end it sooner. If
+    /// possible, the FIN goes out with the last data, which saves a packet in each direction. Only `closed`, `reset` or
+    /// `peerClosed` can follow.
     mutating func closeWhenSent(_ slot: Slot)
-    /// Lets go of a socket of which nothing is unsent or spliced. No completion follows but `detached`.
+    /// Removes a socket from the engine without closing it. It must have no unsent output and no splice. The only
+    /// completion that follows is `detached`.
     mutating func detach(_ slot: Slot)
-    /// The socket of a slot that was detached; the slot's number may be used again.
+    /// Returns the socket of a detached slot, after which the slot may be reused.
     mutating func takeDetached(_ slot: Slot) -> DetachedSocket
-    /// Somebody else has a descriptor of the slot's socket, too: its end is to be sent nevertheless when it is closed.
+    /// Records that another process also holds a descriptor of the socket, so that closing the slot must shut the
+    /// connection down explicitly.
     mutating func share(_ slot: Slot)
-    /// The kernel's descriptor, for questions only.
+    /// The socket's file descriptor, for queries only. Do not read, write or close it.
     func descriptor(_ slot: Slot) -> Int32
-    /// Whether nothing was taken from the kernel that `next` has not told of, or that is not unread.
+    /// Whether all input that the engine has taken from the kernel has been reported by `next` or is buffered as
+    /// unread.
     var isDrained: Bool { get }
-    /// Hands to the kernel at once what was sent to the slot in this turn, so that `unsentBytes` is exact.
+    /// Hands the slot's batched sends to the kernel now, so that `unsentBytes` is exact.
     mutating func settle(_ slot: Slot)
-    /// Bytes that the kernel did not take yet, as far as known. `sent` follows if there are any.
+    /// The number of bytes that the kernel is known not to have accepted yet. If there are any, `sent` will be
+    /// reported.
     func unsentBytes(_ slot: Slot) -> Int
-    /// Whether another send may be made although one may be pending.
+    /// Whether the engine can queue another send, even if one is already pending.
     func hasRoomToSend(_ slot: Slot) -> Bool
-    /// Whether bytes, or the end, of the peer's stream may be waiting to be received.
+    /// Whether data or an EOF may be waiting to be received.
     func mayHaveInput(_ slot: Slot) -> Bool
-    /// Frees buffers that nobody needed since the last call.
+    /// Frees pooled buffers that stayed unused since the last call.
     mutating func tidy()
-    /// Lets go of everything that the kernel does for the engine; the last call, on the thread that waited.
+    /// Ends all kernel operations of the engine. This must be the last call, made on the thread that called `wait`.
     mutating func stop()
-    /// This machine's end of the connection.
     func localAddress(_ slot: Slot) -> SocketAddress?
-    /// How many bytes of all that were sent the peer's kernel has acknowledged.
+    /// The number of sent bytes that the peer's TCP stack has acknowledged since the connection was opened.
     func acknowledgedBytes(_ slot: Slot) -> UInt64
 }
 
 package enum CloseManner {
-    /// FIN, or whatever the kernel finds right.
+    /// An ordinary close(2), which normally sends FIN.
     case orderly
-    /// RST: frees everything at once and leaves no TIME_WAIT.
+    /// Sends RST, which frees all kernel resources at once and leaves no TIME_WAIT entry.
     case reset
 }

@@ -1,4 +1,4 @@
-/// The buffers of an engine: the one it receives into, and those that connections hold.
+/// An engine's memory: the scratch buffer that it receives into, and the pool for unsent and unread bytes.
 struct EngineBuffers: ~Copyable {
     var pool: BufferPool
     private(set) var scratch: UnsafeMutableRawPointer
@@ -10,11 +10,11 @@ struct EngineBuffers: ~Copyable {
 
     deinit { scratch.deallocate() }
 
-    /// Where received bytes are put: behind the headroom.
+    /// The position in the scratch buffer, just after the headroom, at which received bytes are stored.
     @inline(__always)
     var data: UnsafeMutableRawPointer { scratch + Scratch.headroom }
 
-    /// Moves all unread bytes of a channel to `target`.
+    /// Moves all unread bytes of a channel to `target`, and returns their count.
     @inline(__always)
     mutating func takeUnread(_ channel: UnsafeMutablePointer<Channel>, to target: UnsafeMutableRawPointer) -> Int {
         let count = Int(channel.pointee.unread.count)
@@ -24,7 +24,8 @@ struct EngineBuffers: ~Copyable {
         return count
     }
 
-    /// Keeps bytes past a call: a short rest is copied; a long one in the scratch buffer takes it along.
+    /// Preserves `bytes` beyond the current call. Short data is copied. Long data inside the scratch buffer takes over
+    /// that buffer, and the engine gets a new one.
     mutating func keep(_ rest: UnsafeRawBufferPointer) -> HeldBytes {
         let offset = rest.baseAddress! - UnsafeRawPointer(scratch)
         if rest.count <= BufferPool.smallCapacity || offset < 0 || offset >= Scratch.total {

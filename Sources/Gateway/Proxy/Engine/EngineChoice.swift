@@ -1,17 +1,18 @@
 import Glibc
 import Posix
 
-/// Which engine the workers are to use.
 package enum EngineChoice: String, CaseIterable, Sendable {
-    /// `ioUring` where the kernel has it (from 6.1 on) and allows it, which containers often do not.
+    /// Uses io_uring if the kernel supports it (6.1 or later) and permits it, which containers often do not. Otherwise
+    /// uses epoll.
     case auto
     case ioUring = "io_uring"
     case epoll
 
-    /// What decides where nothing else does, so that one program can be tested on either engine.
+    /// The environment variable that overrides `auto`, so that one binary can be tested with either engine.
     package static let environmentVariable = "GWNODE_ENGINE"
 
-    /// An engine that this process can have, never `auto`. Asking for `ioUring` where it is not allowed is an error.
+    /// Returns the engine that this process will use, never `auto`. Throws if `ioUring` was requested but is
+    /// unavailable.
     package func resolved() throws(SystemError) -> EngineChoice {
         switch self {
         case .epoll: return .epoll

@@ -5,7 +5,7 @@ import Posix
 extension EpollEngine {
     package mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
-        // Two sends of one batch could pass each other where the first falls short.
+        // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
         if channel.pointee.batch == batch.number {
             if batch.extend(bytes, channel) { return .done }
             sendBatch()
@@ -57,8 +57,10 @@ extension EpollEngine {
         batch.reset()
     }
 
-    /// Makes all sends of the batch by one system call, but for those behind which a connection ends: only by themselves can
-    /// they say so. What came of each, in their order; nil where the kernel can not do that.
+    /// Submits the batch with a single io_submit(2). Sends that close their connection are left out, because they need
+    /// MSG_MORE, which only send(2) can pass.
+    ///
+    /// - Returns: The result of each submitted send, in order, or nil if io_submit is unavailable.
     private func sendTogether() -> UnsafePointer<Int32>? {
         guard let sends else { return nil }
         for position in 0..<batch.count {
@@ -70,7 +72,8 @@ extension EpollEngine {
         return clinux_sends_carry_out(sends)
     }
 
-    /// Sees to what the kernel did not take of a send of the batch.
+    /// Handles the result of one batched send: buffers what the kernel did not accept, records an error, or closes the
+    /// socket if that was requested.
     @inline(__always)
     private mutating func wasSent(
         _ bytes: UnsafeRawBufferPointer, _ sent: Int, _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>
@@ -89,7 +92,7 @@ extension EpollEngine {
         }
     }
 
-    /// How many bytes the kernel took, or a negated errno.
+    /// Returns the number of bytes that the kernel accepted, or a negated errno.
     @inline(__always)
     private func write(_ bytes: UnsafeRawBufferPointer, to descriptor: Int32, endFollows: Bool) -> Int {
         while true {
@@ -99,7 +102,7 @@ extension EpollEngine {
         }
     }
 
-    /// Sends what had to wait for the socket.
+    /// Sends the output that was waiting for the socket to become writable.
     mutating func flush(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         let bytes = channel.pointee.outbox.bytes
         let sent = write(bytes, to: channel.pointee.descriptor, endFollows: false)

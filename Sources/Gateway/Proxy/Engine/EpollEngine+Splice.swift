@@ -14,7 +14,6 @@ extension EpollEngine {
 
     package func isSpliceHeldUp(_ source: Slot) -> Bool { splices.isHeldUp(channels[Int(source.index)]) }
 
-    /// Moves what can be moved without waiting.
     mutating func move(_ number: Int) -> Completion? {
         let source = splices[number].source
         switch splices.advance(number, channels) {

@@ -3,9 +3,10 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// The engine that runs on every Linux: edge-triggered epoll, each socket registered once for everything.
+/// The engine that works on every Linux kernel. It uses edge-triggered epoll and registers each socket once, for all
+/// events.
 package struct EpollEngine: ~Copyable, Engine {
-    /// So many sends cost less by a system call each than by one for all.
+    /// Below this batch size, one send(2) per entry is cheaper than a single io_submit(2).
     static let fewSends = 3
     private static let wakeIndex = UInt32.max - 1
     private static let firstListener = wakeIndex - UInt32(ListenerID.maximum)
@@ -18,7 +19,7 @@ package struct EpollEngine: ~Copyable, Engine {
     var splices = SpliceTable()
     var buffers: EngineBuffers
     var batch: SendBatch
-    /// How the sends of a batch are made together; nil where the kernel can not do that.
+    /// The Linux AIO context that submits a send batch in one system call, or nil if it is unavailable.
     let sends: OpaquePointer?
     private let wake: Int32
     private var isWoken = false
@@ -31,7 +32,7 @@ package struct EpollEngine: ~Copyable, Engine {
         self.poller = poller
         self.wake = wake
         self.capacity = capacity
-        // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
+        // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
         channels = calloc(capacity, MemoryLayout<Channel>.stride)!.bindMemory(to: Channel.self, capacity: capacity)
         sends = memory.hasSubmitRing ? clinux_sends_open() : nil
         listeners = ListenerTable()
@@ -88,7 +89,7 @@ package struct EpollEngine: ~Copyable, Engine {
         return listeners.next()
     }
 
-    /// Does the most urgent thing that a ready slot has to do.
+    /// Performs the most urgent pending work of a slot from the ready list.
     private mutating func step(_ index: UInt32) -> Completion? {
         let channel = channels + Int(index)
         let slot = Slot(index)
@@ -214,7 +215,8 @@ package struct EpollEngine: ~Copyable, Engine {
         channel.pointee.unread = buffers.pool.hold(copyOf: bytes)
     }
 
-    /// There is input before the first send, or was when the last event came.
+    /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
+    /// is input, since the readiness event may be stale.
     private mutating func spokeFirst(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         guard channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
@@ -225,7 +227,7 @@ package struct EpollEngine: ~Copyable, Engine {
         return .notResumed(slot)
     }
 
-    /// Completes a receive from unread bytes, the socket, or both.
+    /// Completes a pending receive from the unread bytes, the socket, or both.
     private mutating func fill(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         let data = buffers.scratch + Scratch.headroom
         if !channel.pointee.unread.isEmpty && !channel.pointee.flags.contains(.wantsMore) {
@@ -263,12 +265,12 @@ package struct EpollEngine: ~Copyable, Engine {
         _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>, _ bytes: UnsafeMutableRawBufferPointer
     ) -> Completion {
         channel.pointee.flags.remove(.wantsReceive)
-        // Its end came with these bytes, and no further event will tell of it.
+        // The FIN arrived with these bytes, and edge-triggered epoll will not report it again.
         if channel.pointee.hasUntoldEnd { enqueue(slot.index, channel) }
         return .received(slot, bytes)
     }
 
-    /// Each socket is registered for its end once and for all.
+    /// Does nothing, because every socket is permanently registered for EPOLLRDHUP.
     @inline(__always)
     package mutating func watch(_ slot: Slot) {}
 

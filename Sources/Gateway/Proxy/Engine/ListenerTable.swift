@@ -1,15 +1,15 @@
 import Glibc
 import Posix
 
-/// The listening sockets of an engine, which watches them level-triggered: what is not accepted in one turn is reported
-/// again in the next.
+/// The listening sockets of an engine. They are polled level-triggered, so connections that one turn does not accept
+/// are reported again in the next.
 struct ListenerTable {
-    /// A turn takes one connection more for each so many completions of the turn before.
+    /// A turn accepts one extra connection for every this many completions in the previous turn.
     private static let completionsPerAccept = 32
 
     private enum State {
         case absent, accepting, paused
-        /// Taking what waits before the end.
+        /// The listener is emptying its accept queue before it closes.
         case finishing
     }
 
@@ -22,8 +22,9 @@ struct ListenerTable {
     private var listeners: [Listener] = []
     private var position = 0
     private var finishingCount = 0
-    /// Connections taken from one listener this turn. Taken one by one they are served and closed while what the kernel
-    /// keeps of them is in the processor's cache, and the kernel is never asked for one that is not there.
+    /// The number of connections to accept from each listener in this turn. Accepting few at a time means that they are
+    /// served and closed while their kernel state is still in the CPU cache, and avoids accept calls that find the
+    /// queue empty.
     private var acceptsPerTurn = 1
 
     var hasFinishing: Bool { finishingCount > 0 }
@@ -35,10 +36,13 @@ struct ListenerTable {
         listeners[index.value] = Listener(descriptor: descriptor, state: .accepting)
     }
 
-    /// - Parameter completions: of the turn before. Long turns take more connections, or a busy worker would take few.
+    /// Sets the accept quota of the new turn. The quota grows with the length of a turn, or a busy worker would accept
+    /// too few connections.
+    ///
+    /// - Parameter completions: The number of completions in the previous turn.
     mutating func beginTurn(completions: Int) { acceptsPerTurn = 1 + completions / ListenerTable.completionsPerAccept }
 
-    /// Whether connections are to be taken from the listener, so that it has to be watched.
+    /// Whether the listener is accepting connections and therefore has to be polled.
     func isWatched(_ index: Int) -> Bool {
         guard index < listeners.count else { return false }
         switch listeners[index].state {
@@ -55,7 +59,7 @@ struct ListenerTable {
         position = min(position, index)
     }
 
-    /// - Returns: the descriptor that is no longer to be watched.
+    /// Pauses the listener. Returns the descriptor to stop polling, or nil if the listener was not accepting.
     mutating func pause(_ index: ListenerID) -> Int32? {
         guard listeners[index.value].state == .accepting else { return nil }
         listeners[index.value].state = .paused
@@ -63,7 +67,7 @@ struct ListenerTable {
         return listeners[index.value].descriptor
     }
 
-    /// - Returns: the descriptor that is to be watched again.
+    /// Resumes the listener. Returns the descriptor to poll again, or nil if the listener was not paused.
     mutating func resume(_ index: ListenerID) -> Int32? {
         guard listeners[index.value].state == .paused else { return nil }
         listeners[index.value].state = .accepting
@@ -73,13 +77,13 @@ struct ListenerTable {
     mutating func finish(_ index: ListenerID) {
         guard listeners[index.value].state == .accepting || listeners[index.value].state == .paused else { return }
         listeners[index.value].state = .finishing
-        // Until there is none: no event tells when the last one has been taken.
+        // Accept until the queue is empty, because no event signals that the last connection has been taken.
         listeners[index.value].acceptsLeft = .max
         position = min(position, index.value)
         finishingCount += 1
     }
 
-    /// - Returns: the descriptor that is no longer to be watched.
+    /// Removes the listener. Returns the descriptor to stop polling, or nil if it was not being polled.
     mutating func remove(_ index: ListenerID) -> Int32? {
         let listener = listeners[index.value]
         listeners[index.value] = Listener()

@@ -1,16 +1,16 @@
-/// Bounds on the memory that one worker's connections may hold.
+/// Limits on the memory that one worker's connections may use.
 package struct MemoryLimits: Sendable {
-    /// Bytes of unsent and unread data above which a single receive brings no more than
-    /// `Scratch.headCapacity`, so that many slow readers cost little each.
+    /// The amount of buffered unsent and unread data above which each receive is limited to
+    /// `ScratchBuffer.headCapacity`, so that many slow readers use little memory each.
     package var relaxedBytes: Int
-    /// Free buffers kept for reuse, by class; more go back to the allocator.
+    /// The maximum number of free buffers that each size class retains for reuse. Any excess is freed.
     package var spareTiny: Int
     package var spareSmall: Int
     package var spareLarge: Int
-    /// Responses that are compressed at once; further ones go out as they are.
+    /// The maximum number of responses that are compressed concurrently. Further responses are sent uncompressed.
     package var compressors: Int
-    /// Whether `EpollEngine` maps a ring for io_submit(2). The kernel takes 25 ms to free one, before it closes the sockets of a
-    /// killed process, and a failover waits for that.
+    /// Whether `EpollEngine` sets up an AIO ring for io_submit(2). When a process is killed, the kernel takes 25 ms to
+    /// free such a ring before it closes the process's sockets, which delays failover.
     var hasSubmitRing = true
 
     package init(
@@ -25,18 +25,18 @@ package struct MemoryLimits: Sendable {
     }
 }
 
-/// The buffer a worker receives into, and its measures in bytes.
+/// The layout, in bytes, of the buffer that a worker receives into.
 ///
-/// Received bytes lie behind a headroom, so that a message head can be rewritten in front of the body that came
-/// with it and both leave in one send.
+/// Received bytes are stored after some headroom, so that a message head can be rewritten in front of the body that
+/// arrived with it, and both go out in one send.
 package enum Scratch {
     package static let headroom = 80 << 10
     package static let capacity = 256 << 10
-    /// Room for the end of a chunk, the last chunk and an empty trailer.
+    /// Space after the received bytes for the CRLF that ends a chunk, the last chunk and an empty trailer section.
     package static let tailroom = 64
-    /// The most that one receive brings while a message head is expected.
+    /// The maximum size of one receive while a message head is expected.
     package static let headCapacity = 16 << 10
-    /// The most that an engine holds of a message head that is not complete yet. Longer ones are the worker's.
+    /// The maximum size of an incomplete message head that an engine buffers. The worker collects longer heads itself.
     package static let unreadCapacity = 32 << 10
 
     static let total = headroom + capacity + tailroom

@@ -1,4 +1,4 @@
-/// A first-in first-out list of slots, linked through their channels.
+/// A FIFO queue of the slots that have pending work, linked intrusively through their channels.
 struct ReadyList {
     private static let end = UInt32.max
     private var first = end

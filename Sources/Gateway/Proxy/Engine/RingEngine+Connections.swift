@@ -3,7 +3,6 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// Opening and closing.
 extension RingEngine {
     package mutating func adopt(_ descriptor: Int32, as slot: Slot) throws(SystemError) {
         register(descriptor, as: slot, flags: [.open, .writable])
@@ -46,7 +45,8 @@ extension RingEngine {
     package mutating func closeWhenSent(_ slot: Slot) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
-        // The close that is linked to a send would not end it.
+        // The close that is linked to a batched send would not end a shared socket's connection, so flush the send
+        // first.
         if channel.pointee.flags.contains(.shared) { settle(slot) }
         if channel.pointee.batch == batch.number || unsentBytes(slot) > 0 {
             channel.pointee.flags.insert(.closesWhenSent)
@@ -55,11 +55,11 @@ extension RingEngine {
         }
     }
 
-    /// Entries that `cancelAll` and a close may take.
+    /// The maximum number of submission queue entries that `cancelAll` and a close need together.
     static var closingEntries: UInt32 { 5 }
 
-    /// Ends what is under way of a descriptor that is to be closed: each by its tag, which the kernel finds at once.
-    /// What has to do with a descriptor it would look for among everything that is under way.
+    /// Cancels all in-flight operations of a socket that is about to be closed. Each one is canceled by its tag, which
+    /// the kernel finds directly; canceling by descriptor would scan all operations of the ring.
     @inline(__always)
     func cancelAll(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         let flags = channel.pointee.flags
@@ -75,7 +75,8 @@ extension RingEngine {
         clinux_ring_cancel(ring, tag(operation, index, channel), RingTag.none.raw)
     }
 
-    /// The slot is free when the kernel no longer reads memory of it, nor has a send of it under way.
+    /// Frees the slot and reports `closed`, once no send is in flight and the kernel no longer reads the slot's
+    /// buffers.
     mutating func finishClosing(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         if channel.pointee.flags.contains(.sending) { return nil }
         settle(slot)
@@ -120,7 +121,8 @@ extension RingEngine {
     package mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool {
         settle(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))
-        // An armed source may have brought some that nobody asked for; they come first.
+        // A multishot receive may already have delivered bytes that were not requested, and those must be forwarded
+        // first.
         guard from.pointee.unread.isEmpty else { return false }
         if from.pointee.flags.contains(.armed) { disarm(source.index, from) }
         guard from.pointee.flags.isDisjoint(with: [.armed, .disarming]), to.pointee.outbox.isEmpty,
@@ -135,7 +137,6 @@ extension RingEngine {
 
     package func isSpliceHeldUp(_ source: Slot) -> Bool { splices.isHeldUp(channels[Int(source.index)]) }
 
-    /// Moves what can be moved without waiting.
     mutating func move(_ number: Int) -> Completion? {
         let (source, target) = (splices[number].source, splices[number].target)
         switch splices.advance(number, channels) {
@@ -157,7 +158,7 @@ extension RingEngine {
         clinux_ring_poll(ring, channel.pointee.descriptor, events, tag(.pollInput, index, channel))
     }
 
-    /// For the peer's end, whatever lies unread in front of it.
+    /// Polls for the peer's FIN (EPOLLRDHUP), regardless of any unread data that precedes it.
     mutating func pollEnd(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         if channel.pointee.flags.contains(.pollsEnd) { return }
         channel.pointee.flags.insert(.pollsEnd)
@@ -165,7 +166,8 @@ extension RingEngine {
         clinux_ring_poll(ring, channel.pointee.descriptor, EPOLLRDHUP.rawValue, tag(.pollEnd, index, channel))
     }
 
-    /// A receive that is wanted by now brings the end, or the loss, by itself.
+    /// Handles the completion of `pollPeerClose`. If a receive is pending by now, that receive reports the EOF or the
+    /// error instead.
     mutating func endPolled(_ events: Int32, _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         channel.pointee.flags.remove(.pollsEnd)
         if channel.pointee.flags.contains(.detaching) { enqueue(slot.index, channel) }
@@ -174,7 +176,7 @@ extension RingEngine {
         return ended(slot, channel)
     }
 
-    /// The peer has sent its last byte. Told at once if nothing is to be received.
+    /// Records that the peer has closed its side, and reports it immediately unless a receive is pending.
     func ended(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         channel.pointee.flags.insert(.ended)
         if channel.pointee.hasUntoldLoss {

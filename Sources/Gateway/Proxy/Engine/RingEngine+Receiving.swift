@@ -2,9 +2,10 @@ import CLinux
 import Glibc
 
 extension RingEngine {
-    /// Bytes that may wait unwanted while the kernel goes on receiving: pipelined requests, mostly.
+    /// The amount of unrequested input, typically pipelined requests, that is buffered before the multishot receive is
+    /// canceled.
     private static var unwantedBytes: Int { 16 << 10 }
-    /// What comes in such amounts is received in larger pieces from then on.
+    /// A socket that delivers this many bytes at once switches from provided buffers to large direct reads.
     private static var bulk: Int { Scratch.unreadCapacity }
 
     @inline(__always)
@@ -40,7 +41,7 @@ extension RingEngine {
         }
     }
 
-    /// Has the kernel receive, or tell when there is something to receive.
+    /// Starts a multishot receive, or polls for readability if the socket is to be read directly.
     private mutating func arm(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         let flags = channel.pointee.flags
         if !flags.isDisjoint(with: [.armed, .disarming, .pollsInput]) { return }
@@ -51,7 +52,7 @@ extension RingEngine {
         clinux_ring_receive(ring, channel.pointee.descriptor, tag(.receive, index, channel))
     }
 
-    /// Stops receiving into provided buffers.
+    /// Cancels the multishot receive and switches the socket to direct reads.
     mutating func disarm(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         channel.pointee.flags.insert(.bulky)
         if channel.pointee.flags.contains(.disarming) { return }
@@ -60,7 +61,8 @@ extension RingEngine {
         cancel(.receive, index, channel)
     }
 
-    /// The kernel has filled a provided buffer, or will fill none any more.
+    /// Handles a completion of the multishot receive: the kernel has filled a provided buffer, or has ended the
+    /// operation.
     @inline(__always)
     mutating func received(
         _ entry: clinux_completion, _ tag: RingTag, _ channel: UnsafeMutablePointer<Channel>
@@ -119,7 +121,8 @@ extension RingEngine {
         clinux_ring_release(ring, &entry)
     }
 
-    /// The end, an error, or only the end of being armed.
+    /// Handles a receive that yielded no data because of EOF (`code` 0), an error, or merely the end of the multishot
+    /// operation.
     private mutating func receiveEnded(
         _ code: Int32, _ index: UInt32, _ channel: UnsafeMutablePointer<Channel>
     ) -> Completion? {
@@ -132,13 +135,13 @@ extension RingEngine {
         let isWanted = channel.pointee.flags.contains(.wantsReceive)
         switch code {
         case 0:
-            // Arming brings it again.
+            // The EOF is not lost: the next receive on the socket reports it again.
             guard channel.pointee.takesNewBytes else { return ended(slot, channel) }
             channel.pointee.flags.remove(.wantsReceive)
             channel.pointee.flags.insert(.endReported)
             return .receivedEnd(slot)
         case ENOBUFS, ECANCELED, EINTR, EAGAIN:
-            // There are bytes, and no buffer for them.
+            // ENOBUFS means that the socket has data but the provided buffers ran out, so read it directly.
             if code == ENOBUFS { channel.pointee.flags.insert(.readable) }
             if isWanted { enqueue(index, channel) } else { watchOn(index, channel) }
             return nil
@@ -154,12 +157,14 @@ extension RingEngine {
         }
     }
 
-    /// The kernel does not receive by itself any more, and so would not tell of the end.
+    /// Starts polling for the peer's FIN if the slot is watched, because the multishot receive that would have reported
+    /// it has ended.
     private mutating func watchOn(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         if channel.pointee.flags.contains(.watched), !channel.pointee.flags.isLeaving { pollEnd(index, channel) }
     }
 
-    /// Completes a receive from unread bytes or from the socket, or has the kernel tell when it can be.
+    /// Completes a pending receive from the unread bytes or the socket. If neither has input, asks the kernel for a
+    /// notification.
     mutating func fill(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         if channel.pointee.flags.contains(.resumed) {
             let isNews = channel.pointee.flags.contains(.readable) || channel.pointee.receiveError != 0
@@ -180,7 +185,8 @@ extension RingEngine {
         return receiveNow(slot, channel)
     }
 
-    /// There is input before the first send, or was when the kernel said so.
+    /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
+    /// is input, since the readiness event may be stale.
     private mutating func spokeFirst(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         guard channel.pointee.receiveError != 0 || channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
@@ -192,7 +198,7 @@ extension RingEngine {
         return .notResumed(slot)
     }
 
-    /// As much as the scratch buffer takes; the rest comes with the next receive.
+    /// Delivers as many unread bytes as fit into the scratch buffer. The next receive delivers the remainder.
     private mutating func deliverUnread(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion {
         let bytes = UnsafeRawBufferPointer(rebasing: channel.pointee.unread.bytes.prefix(Scratch.capacity))
         buffers.data.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
@@ -232,7 +238,8 @@ extension RingEngine {
         channel.pointee.unread = buffers.pool.hold(copyOf: bytes)
     }
 
-    /// More waits behind what was delivered: only after a burst that no scratch buffer takes at once.
+    /// Puts `bytes` back in front of other unread input. This only happens after a burst that exceeded the scratch
+    /// buffer.
     private mutating func unreadInFront(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<Channel>) {
         var all = buffers.pool.hold(copyOf: bytes)
         buffers.pool.append(channel.pointee.unread.bytes, to: &all)

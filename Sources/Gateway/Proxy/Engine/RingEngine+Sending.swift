@@ -4,7 +4,7 @@ import Glibc
 extension RingEngine {
     package mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
-        // Two sends of one batch could pass each other where the first falls short.
+        // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
         if channel.pointee.batch == batch.number {
             if batch.extend(bytes, channel) { return .done }
             submit()
@@ -17,12 +17,12 @@ extension RingEngine {
         }
         if !batch.hasRoom { submit() }
         batch.add(bytes, slot.index, channel)
-        // For its entries.
+        // Make sure that the submission queue has space for the entries of the enlarged batch.
         reserve(0)
         return .done
     }
 
-    /// Writes the entries of the batch, of which the ring has room for.
+    /// Writes the batch's sends into the submission queue, in which space for them is already reserved.
     mutating func writeBatch() {
         if batch.isWritten || batch.count == 0 { return }
         if batch.resumed > 0 {
@@ -42,7 +42,7 @@ extension RingEngine {
                 ring, channel.pointee.descriptor, entry.bytes.baseAddress!, UInt32(entry.bytes.count), closes,
                 RingTag(.sendNow, entry.index, batch.number).raw)
             if closes {
-                // Carried out only if all was sent.
+                // This close is linked to the send, so the kernel performs it only if all bytes were sent.
                 clinux_ring_close_descriptor(ring, channel.pointee.descriptor, RingTag.none.raw)
                 channel.pointee.flags.insert(.closing)
                 enqueue(entry.index, channel)
@@ -51,7 +51,8 @@ extension RingEngine {
         batch.markWritten()
     }
 
-    /// Whether something has come before this first send, which is too long for the batch.
+    /// Checks a reused connection for unsolicited input before a first send that is too long to be batched. Returns
+    /// true if the connection is tainted and the send must be dropped.
     private mutating func spokeBefore(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Bool {
         muteReceived()
         if channel.pointee.flags.contains(.resumed) {
@@ -78,16 +79,16 @@ extension RingEngine {
         return .pending
     }
 
-    /// A send of the batch that the kernel did not carry out in full.
+    /// Handles a batched send that failed or that the kernel accepted only in part.
     mutating func fellShort(_ tag: RingTag, _ result: Int32) {
         let channel = channels + Int(tag.index)
         guard channel.pointee.batch & RingTag.generationMask == tag.generation,
             channel.pointee.flags.contains(.open)
         else { return }
-        // A completion that comes after its batch has nothing left to send again.
+        // If the completion arrives after its batch was reset, the bytes are gone and cannot be resent.
         let isLate = channel.pointee.batch != batch.number
         let isFatal = isLate || (result < 0 && result != -EAGAIN && result != -EINTR)
-        // It was not closed then.
+        // A short send cancels the linked close, so the socket is still open.
         channel.pointee.flags.remove(.closing)
         if !isFatal {
             let rest = UnsafeRawBufferPointer(rebasing: batch.bytes(of: channel)[max(Int(result), 0)...])
@@ -98,7 +99,7 @@ extension RingEngine {
         enqueue(tag.index, channel)
     }
 
-    /// Has the kernel send what it did not take.
+    /// Submits an asynchronous send of the outbox, unless the outbox is empty or a send is already in flight.
     mutating func startSending(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         if channel.pointee.outbox.isEmpty || channel.pointee.flags.contains(.sending) { return }
         channel.pointee.flags.insert(.sending)
@@ -108,7 +109,7 @@ extension RingEngine {
             ring, channel.pointee.descriptor, bytes.baseAddress!, UInt32(bytes.count), tag(.send, index, channel))
     }
 
-    /// The kernel has let go of the outbox.
+    /// Handles the completion of an asynchronous send, after which the kernel no longer reads the outbox.
     mutating func sent(
         _ entry: clinux_completion, _ tag: RingTag, _ channel: UnsafeMutablePointer<Channel>
     ) -> Completion? {

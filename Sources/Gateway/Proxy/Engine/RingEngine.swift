@@ -3,29 +3,29 @@ import Glibc
 import Posix
 import Synchronization
 
-/// The engine for kernels from 6.1 on that allow io_uring: many operations for one system call.
+/// The io_uring engine, for Linux 6.1 and later. It performs many operations per system call.
 ///
-/// Connections are armed once: what a peer sends then comes into provided buffers of the kernel's choice, without a
-/// call. Short sends are gathered and handed over at the end of a turn. What is long, or comes faster than it is
-/// wanted, goes the way it does in `EpollEngine`: received into one large buffer, or spliced. So a slow reader still
-/// stops the reading of its peer.
+/// Each connection is armed once with a multishot receive, and its input then arrives in provided buffers without
+/// further calls. Short sends are batched and submitted at the end of a turn. Long messages, and input that arrives
+/// faster than it is consumed, are handled as in `EpollEngine`: read into one large buffer, or spliced. A slow reader
+/// therefore still applies backpressure to the other side.
 package struct RingEngine: ~Copyable, Engine {
     private static let entries: UInt32 = 1024
     private static let completions: UInt32 = 4096
-    /// A ready slot has its turn after so many completions at the latest.
+    /// A slot on the ready list is processed after at most this many kernel completions.
     private static let completionsPerReady = 8
-    /// Filled densely, so that few do and stay in the processor's second cache. What one receive brings beyond its limit is
-    /// less than one of them.
+    /// Provided buffers that the kernel fills incrementally (Linux 6.12 and later), so that a few suffice and stay in
+    /// the L2 cache. A receive exceeds its limit by less than one such buffer.
     private static let sharedBuffers = clinux_buffers(count: wantsWholeBuffers ? 0 : 16, size: 16 << 10)
     private static let wholeBuffers = clinux_buffers(count: 256, size: 8 << 10)
-    /// So that a newer kernel can be tested with what those before 6.12 have.
+    /// Disables incremental buffers, so that the code path for kernels before 6.12 can be tested on a newer kernel.
     private static let wantsWholeBuffers = getenv("GWNODE_WHOLE_BUFFERS") != nil
 
     let ring: UnsafeMutablePointer<clinux_ring>
     let channels: UnsafeMutablePointer<Channel>
     private let capacity: Int
     private var listeners = ListenerTable()
-    /// Count the times that each listener was watched, so that older polls are told apart.
+    /// Incremented each time a listener starts being polled, so that completions of older polls can be ignored.
     private var listenerGenerations = [UInt32](repeating: 0, count: ListenerID.maximum)
     private var ready = ReadyList()
     var splices = SpliceTable()
@@ -33,14 +33,16 @@ package struct RingEngine: ~Copyable, Engine {
     var batch: SendBatch
     private let wake: Int32
     private var isWakeWatched = false
-    /// The completions from `position` on wait to be taken; of those before `seen` the sends are dealt with.
+    /// The next completion queue entry to process. Entries before `scannedTail` have already been checked for short
+    /// batched sends.
     private var position: UInt32 = 0
     private var seen: UInt32 = 0
     var budget = TurnBudget()
 
-    /// Why this process can not have such an engine; nil if it can.
+    /// Probes for io_uring support. Returns the error that prevents this process from using it, or nil if it is
+    /// available.
     package static func obstacle() -> SystemError? {
-        // A thread that has set up a ring is interrupted when that ring ends: none that lives on is to be.
+        // Tearing down a ring interrupts the thread that created it, so probe on a throwaway thread.
         let probe = RingProbe()
         do throws(SystemError) {
             try Thread(name: "ring-probe") { probe.run() }.join()
@@ -63,7 +65,7 @@ package struct RingEngine: ~Copyable, Engine {
         self.ring = ring
         self.wake = wake
         self.capacity = capacity
-        // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
+        // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
         channels = calloc(capacity, MemoryLayout<Channel>.stride)!.bindMemory(to: Channel.self, capacity: capacity)
         buffers = EngineBuffers(memory)
         batch = SendBatch(firstBackend: UInt32(clients))
@@ -73,7 +75,7 @@ package struct RingEngine: ~Copyable, Engine {
         clinux_ring_close(ring)
         ring.deallocate()
         for index in 0..<capacity where channels[index].flags.contains(.open) {
-            // Behind the last send the kernel has closed it, and the number may be somebody else's by now.
+            // A close linked to the last send has already closed this descriptor, and its number may have been reused.
             if !channels[index].flags.contains(.closing) { _ = Glibc.close(channels[index].descriptor) }
             channels[index].outbox.base?.deallocate()
             channels[index].backlog.base?.deallocate()
@@ -89,7 +91,7 @@ package struct RingEngine: ~Copyable, Engine {
     package mutating func tidy() { buffers.pool.tidy() }
 
     package mutating func stop() {
-        // Sockets stay open as long as an operation refers to them, and the kernel ends a ring only some time later.
+        // A socket stays open while an operation refers to it, and the kernel tears a ring down only after a delay.
         reserve(1)
         clinux_ring_cancel_all(ring, RingTag.none.raw)
         submit()
@@ -120,7 +122,7 @@ package struct RingEngine: ~Copyable, Engine {
     package mutating func next() -> Completion? {
         while budget.isLeft {
             budget.take()
-            // What the kernel has completed is short mostly; long bodies are among the ready slots.
+            // Prefer kernel completions, which are mostly short messages, over ready slots, which include long bodies.
             if position != seen, ready.isEmpty || !budget.completed.isMultiple(of: RingEngine.completionsPerReady) {
                 let entry = clinux_ring_completion(ring, position)!.pointee
                 position &+= 1
@@ -134,7 +136,7 @@ package struct RingEngine: ~Copyable, Engine {
         return listeners.next()
     }
 
-    /// Does the most urgent thing that a ready slot has to do.
+    /// Performs the most urgent pending work of a slot from the ready list.
     private mutating func step(_ index: UInt32) -> Completion? {
         let channel = channels + Int(index)
         let slot = Slot(index)
@@ -162,7 +164,7 @@ package struct RingEngine: ~Copyable, Engine {
         return channel.pointee.hasUntoldEnd ? ended(slot, channel) : nil
     }
 
-    /// What the kernel says of one operation.
+    /// Handles one completion queue entry, and returns the event to report to the worker, if any.
     @inline(__always)
     private mutating func take(_ entry: clinux_completion) -> Completion? {
         let tag = RingTag(raw: entry.data)
@@ -192,7 +194,7 @@ package struct RingEngine: ~Copyable, Engine {
             guard listenerGenerations[index] & RingTag.generationMask == tag.generation, listeners.isWatched(index)
             else { return nil }
             listeners.noteReadable(index)
-            // Carried out at the end of this turn, after the accepts.
+            // The new poll is submitted at the end of this turn, after the accepts.
             poll(ListenerID(index), listeners.descriptor(index))
             return nil
         case .wake:
@@ -201,8 +203,8 @@ package struct RingEngine: ~Copyable, Engine {
         }
     }
 
-    /// Takes the next completion if it is of the same receive and brings bytes: the kernel often fills several buffers
-    /// one after the other.
+    /// Consumes the next completion queue entry if it carries more data of the same multishot receive. The kernel often
+    /// fills several buffers in a row.
     @inline(__always)
     mutating func takeFollowing(_ tag: RingTag, _ channel: UnsafeMutablePointer<Channel>) -> clinux_completion? {
         guard position != seen else { return nil }
@@ -213,7 +215,7 @@ package struct RingEngine: ~Copyable, Engine {
         return entry
     }
 
-    /// Mutes the connections that are used again although something was received of them, which waits to be taken.
+    /// Marks reused connections as tainted if the completion queue holds unprocessed input for them.
     func muteReceived() {
         let tail = clinux_ring_tail(ring)
         var place = position
@@ -245,13 +247,14 @@ package struct RingEngine: ~Copyable, Engine {
         ready.append(index, channels)
     }
 
-    /// Makes room for entries, beside those of the batch: a send each, and what may close its descriptor.
+    /// Ensures that the submission queue has space for `count` entries, in addition to a send and a possible close for
+    /// each entry of the batch.
     @inline(__always)
     mutating func reserve(_ count: UInt32) {
         if !clinux_ring_has_room(ring, count + (1 + RingEngine.closingEntries) * UInt32(batch.count)) { submit() }
     }
 
-    /// Hands all entries to the kernel now.
+    /// Submits all queued entries to the kernel immediately.
     mutating func submit() {
         writeBatch()
         clinux_ring_advance(ring, position)
@@ -262,7 +265,7 @@ package struct RingEngine: ~Copyable, Engine {
         finishBatch()
     }
 
-    /// Sees to the sends of the batch that the kernel did not carry out in full, and frees the batch's bytes.
+    /// Handles the batched sends that failed or were short, and then resets the batch.
     private mutating func finishBatch() {
         let tail = clinux_ring_tail(ring)
         while seen != tail {
@@ -292,7 +295,7 @@ package struct RingEngine: ~Copyable, Engine {
     private mutating func unwatch(_ listener: ListenerID) {
         reserve(1)
         clinux_ring_cancel(ring, listenerTag(listener), RingTag.none.raw)
-        // The kernel keeps the socket open until then.
+        // Submit now, because the kernel keeps the listening socket open until its poll is canceled.
         submit()
     }
 

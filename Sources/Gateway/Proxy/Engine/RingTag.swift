@@ -1,9 +1,10 @@
-/// What the kernel hands back with a completion: operation << 60 | generation << 32 | index.
+/// The `user_data` of an io_uring operation: operation << 60 | generation << 32 | index.
 ///
-/// The generation of a slot changes when it is closed, so what belongs to an earlier owner of the slot is told apart.
+/// A slot's generation changes when it is closed, so completions for an earlier connection in the slot can be
+/// recognized.
 struct RingTag {
     enum Operation: UInt64 {
-        /// Nobody waits for it.
+        /// An operation whose completion is ignored.
         case none
         case receive, sendNow, send, pollInput, pollOutput, pollEnd, listener, wake
     }

@@ -1,14 +1,14 @@
 import CLinux
 import Glibc
 
-/// Short sends that are made together at the end of a turn, with copies of their bytes.
+/// Short sends that are copied and then submitted together at the end of a turn.
 ///
-/// One call after the other they wake each receiver once instead of again and again, and need less of the processor's
-/// caches. Those to backends come first: the backends work on them while the others are made.
+/// Sending back to back wakes each receiver once instead of repeatedly, and uses the CPU caches better. Sends to
+/// backends go first, so that the backends can work while the sends to clients are made.
 struct SendBatch: ~Copyable {
-    /// Longer sends are not copied but made at once.
+    /// The largest send that is batched. Longer ones are made immediately, without a copy.
     static let longest = 16 << 10
-    /// Sends of one batch: the first of a turn are not to wait for all others.
+    /// The maximum number of sends in one batch, so that the first sends of a turn do not wait for all the others.
     static let maximumCount = Int(CLINUX_SENDS)
     private static let capacity = 256 << 10
 
@@ -17,22 +17,22 @@ struct SendBatch: ~Copyable {
         let bytes: UnsafeRawBufferPointer
     }
 
-    /// Counts the batches from 1 on, so that no channel begins in one.
+    /// The sequence number of the current batch. It starts at 1, so that a zeroed channel belongs to no batch.
     private(set) var number: UInt32 = 1
-    /// Whether the entries are with a ring already.
+    /// Whether the sends have already been written to an io_uring submission queue.
     private(set) var isWritten = false
     private let firstBackend: UInt32
     private let storage = UnsafeMutableRawPointer.allocate(byteCount: capacity, alignment: 64)
     private var used = 0
-    /// Sends to backends from the front, those to clients from the back.
+    /// The batched sends. Those to backends fill the array from the front, and those to clients from the back.
     private let entries = UnsafeMutablePointer<Entry>.allocate(capacity: maximumCount)
     private var toBackends = 0
     private var toClients = 0
-    /// Those to backends that are used again.
+    /// The number of batched sends on reused backend connections.
     private(set) var resumed = 0
     private let polls = UnsafeMutablePointer<pollfd>.allocate(capacity: maximumCount)
 
-    /// - Parameter firstBackend: the first slot that is no client's.
+    /// - Parameter firstBackendSlot: The lowest slot index of a backend connection. Lower slots belong to clients.
     init(firstBackend: UInt32) { self.firstBackend = firstBackend }
 
     deinit {
@@ -43,19 +43,19 @@ struct SendBatch: ~Copyable {
 
     var count: Int { toBackends + toClients }
 
-    /// For one more send, however far it is extended.
+    /// Whether the batch can take one more send, even if that send is later extended to `maxSendBytes`.
     @inline(__always)
     var hasRoom: Bool {
         SendBatch.longest <= SendBatch.capacity - used && count < SendBatch.maximumCount && !isWritten
     }
 
-    /// The entry that is sent as the one at `position`, from 0 to `count` − 1.
+    /// The entry at `position` in sending order, from 0 to `count` − 1.
     @inline(__always)
     subscript(position: Int) -> Entry {
         entries[position < toBackends ? position : SendBatch.maximumCount - 1 - (position - toBackends)]
     }
 
-    /// Copies bytes that a channel is to send; there must be room.
+    /// Adds a send for a channel, copying its bytes. `hasRoom` must be true.
     @inline(__always)
     mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
         let start = storage + used
@@ -76,7 +76,8 @@ struct SendBatch: ~Copyable {
         channel.pointee.batchPlace = UInt32(place)
     }
 
-    /// Puts more bytes behind what the channel has in this batch, if nothing of another one came after it; false if so.
+    /// Appends `bytes` to the channel's send in this batch. Returns false if another send was added after it, the
+    /// result would be too long, or the batch is already written.
     @inline(__always)
     mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<Channel>) -> Bool {
         let place = Int(channel.pointee.batchPlace)
@@ -92,13 +93,14 @@ struct SendBatch: ~Copyable {
         return true
     }
 
-    /// What the channel has in this batch.
     @inline(__always)
     func bytes(of channel: UnsafeMutablePointer<Channel>) -> UnsafeRawBufferPointer {
         entries[Int(channel.pointee.batchPlace)].bytes
     }
 
-    /// Mutes the connections that are used again although something has come on them. `isUnsure`: it can have come on any.
+    /// Checks all reused connections in the batch with one poll(2), and marks those with unsolicited input as tainted.
+    ///
+    /// - Parameter taintAll: True if input may have gone unnoticed on any of the connections.
     mutating func muteSpeakers(_ channels: UnsafeMutablePointer<Channel>, isUnsure: Bool = false) {
         var count = 0
         for position in 0..<toBackends {
@@ -136,7 +138,8 @@ struct SendBatch: ~Copyable {
 }
 
 extension EngineBuffers {
-    /// Sees to bytes that earlier ones of the channel stand in the way of; nil when none do.
+    /// Queues `bytes` after the channel's pending output, or reports an earlier send error. Returns nil if neither
+    /// applies and the caller can send now.
     @inline(__always)
     mutating func queue(
         _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<Channel>
@@ -154,7 +157,7 @@ extension EngineBuffers {
         return nil
     }
 
-    /// Forgets bytes at the front of the outbox that were sent; false when nothing is left to be sent.
+    /// Removes `sent` bytes from the front of the outbox. Returns false if no output remains.
     mutating func advance(_ channel: UnsafeMutablePointer<Channel>, by sent: Int) -> Bool {
         channel.pointee.outbox.removeFirst(sent)
         if channel.pointee.outbox.isEmpty {

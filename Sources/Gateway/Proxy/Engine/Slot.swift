@@ -1,18 +1,17 @@
-/// The place of a connection: its index in the worker's slab and in the engine's tables.
+/// Identifies a connection or HTTP/2 stream by its index in the worker's slab and the engine's tables.
 package struct Slot: SlabIndex {
     package var index: UInt32
 
     @inline(__always)
     package init(_ index: UInt32) { self.index = index }
 
-    /// Stands for "no connection".
     package static let none = Slot(.max)
 }
 
-/// What the kernel hands back with an event: generation << 32 | slot.
+/// The user data of an epoll event: generation << 32 | slot.
 ///
-/// The generation of a slot changes whenever its descriptor closes, so an event that the kernel queued for an
-/// earlier owner of the slot does not match and is dropped.
+/// A slot's generation changes whenever its descriptor is closed, so an event that the kernel queued for an earlier
+/// connection in the slot does not match and is dropped.
 struct Token {
     let raw: UInt64
 
@@ -29,7 +28,8 @@ struct Token {
     var generation: UInt32 { UInt32(truncatingIfNeeded: raw >> 32) }
 }
 
-/// A listening address; every worker has one socket for it under the same number, 0 to `maximum` − 1.
+/// Identifies a listening address by a number from 0 to `maximum` − 1. Every worker has its own socket for the address
+/// under the same ID.
 package struct ListenerID: Hashable, Sendable {
     package static let maximum = 256
     package let value: Int

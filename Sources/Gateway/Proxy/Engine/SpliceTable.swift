@@ -1,23 +1,21 @@
 import CLinux
 import Glibc
 
-/// A transfer from one socket to another through a pipe, whose bytes never enter this process.
+/// A zero-copy transfer from one socket to another through a pipe, using splice(2).
 struct Splice {
     let source: UInt32
     let target: UInt32
     fileprivate(set) var pipe: Pipe
-    /// Bytes still to be taken from the source.
     var unread: UInt64
-    /// Bytes in the pipe.
     var held = 0
 
     var remaining: UInt64 { unread + UInt64(held) }
 
-    /// What the splice needs to go on.
+    /// Whether the splice needs more input from the source socket and has space for it in the pipe.
     var awaitsSource: Bool { unread > 0 && held < pipe.capacity }
     var awaitsTarget: Bool { held > 0 }
 
-    /// From the socket into the pipe.
+    /// Moves bytes from the source socket into the pipe. Returns a completion on EOF or error.
     fileprivate mutating func fill(_ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         guard awaitsSource, channel.pointee.flags.contains(.readable) else { return nil }
         let wanted = Int(min(unread, UInt64(pipe.capacity - held)))
@@ -27,7 +25,7 @@ struct Splice {
             held += count
             return nil
         }
-        // The last bytes before a loss are still delivered.
+        // Deliver the bytes that are still in the pipe before reporting the EOF or error.
         if held > 0 { return nil }
         if count == 0 { return .receivedEnd(Slot(source)) }
         switch errno {
@@ -41,7 +39,7 @@ struct Splice {
         }
     }
 
-    /// From the pipe into the other socket.
+    /// Moves bytes from the pipe into the target socket. Returns a completion on error.
     fileprivate mutating func drain(_ channel: UnsafeMutablePointer<Channel>) -> Completion? {
         guard awaitsTarget, channel.pointee.flags.contains(.writable) else { return nil }
         let count = clinux_splice(pipe.readEnd, channel.pointee.descriptor, held)
@@ -60,28 +58,28 @@ struct Splice {
 }
 
 enum SpliceProgress {
-    /// It is over. The table has forgotten it if it was completed.
+    /// The splice has completed or failed. A completed splice has already been removed from the table.
     case ended(Completion)
-    /// It has had its share of this turn.
+    /// The splice could continue, but has used up its byte budget for this turn.
     case moving
-    /// One of the sockets is not ready.
+    /// The splice is waiting for its source to become readable or its target to become writable.
     case waiting
 }
 
-/// Both ends of a pipe.
 struct Pipe {
     let readEnd: Int32
     let writeEnd: Int32
     let capacity: Int
 }
 
-/// The splices under way of one engine, numbered from 1, and spare pipes for the next ones.
+/// An engine's active splices, with IDs from 1, and spare pipes for future ones.
 struct SpliceTable: ~Copyable {
-    /// At most; their pipes can hold 64 MB of kernel memory, as much as Linux grants an unprivileged user.
+    /// The limit on concurrent splices. Their pipes then hold up to 64 MB of kernel memory, which is what Linux allows
+    /// an unprivileged user.
     private static let maximum = 128
     private static let spareMaximum = 16
     private static let pipeCapacity = 512 << 10
-    /// Bytes that one splice moves before others have their turn.
+    /// The number of bytes that one splice may move before it yields to other connections.
     private static let share = 1 << 20
 
     private var splices = [Splice?](repeating: nil, count: maximum)
@@ -93,7 +91,7 @@ struct SpliceTable: ~Copyable {
         for case let splice? in splices { SpliceTable.close(splice.pipe) }
     }
 
-    /// False when there are too many, or no pipe can be made.
+    /// Starts a splice of `count` bytes. Returns false if too many are active or no pipe can be created.
     mutating func begin(
         from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<Channel>
     ) -> Bool {
@@ -105,7 +103,7 @@ struct SpliceTable: ~Copyable {
         return true
     }
 
-    /// Bytes that the splice of a source still has to move, 0 when there is none.
+    /// The number of bytes that the splice from `source` has yet to move, or 0 if there is no splice.
     func remaining(from source: Channel) -> UInt64 {
         source.splice == 0 ? 0 : splices[Int(source.splice) - 1]!.remaining
     }
@@ -114,7 +112,7 @@ struct SpliceTable: ~Copyable {
         source.splice != 0 && splices[Int(source.splice) - 1]!.awaitsTarget
     }
 
-    /// Moves what can be moved without waiting.
+    /// Moves as many bytes of the splice as possible without blocking.
     mutating func advance(_ number: Int, _ channels: UnsafeMutablePointer<Channel>) -> SpliceProgress {
         var splice = self[number]
         let (source, target) = (channels + Int(splice.source), channels + Int(splice.target))
@@ -134,7 +132,7 @@ struct SpliceTable: ~Copyable {
         case .spliced(let source):
             end(number, channels)
             return .ended(.spliced(source))
-        // One that failed ends with its source, so that it can be asked how far it came.
+        // A failed splice stays in the table until its source is closed, so that the worker can query how far it got.
         case .some(let failure): return .ended(failure)
         }
     }
@@ -144,7 +142,7 @@ struct SpliceTable: ~Copyable {
         set { splices[number - 1] = newValue }
     }
 
-    /// Forgets a splice. A pipe that still holds bytes is not used again.
+    /// Removes a splice from the table. Its pipe is reused only if it is empty.
     mutating func end(_ number: Int, _ channels: UnsafeMutablePointer<Channel>) {
         let splice = self[number]
         channels[Int(splice.source)].splice = 0
@@ -164,7 +162,8 @@ struct SpliceTable: ~Copyable {
         let capacity = clinux_set_pipe_capacity(ends[1], Int32(pipeCapacity))
         let pipe = Pipe(readEnd: ends[0], writeEnd: ends[1], capacity: Int(capacity))
         if capacity > 0 { return pipe }
-        // An unprivileged user has used up what Linux grants. Copying is faster than a pipe of the two pages still to be had.
+        // The pipe cannot be enlarged because the user's pipe quota is exhausted. Copying is faster than splicing
+        // through the two pages that remain.
         close(pipe)
         return nil
     }

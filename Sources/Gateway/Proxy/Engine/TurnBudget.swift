@@ -1,8 +1,8 @@
-/// What an engine does in one turn, so that timers, commands and new events are never starved.
+/// Limits the work of an engine in one event loop turn, so that timers, commands and new events are never starved.
 struct TurnBudget {
     private static let completions = 1024
-    /// Of long bodies that are copied. Who asks for little is seen by the next turn, and would wait for milliseconds behind
-    /// more of them.
+    /// The maximum number of bytes of long bodies that one turn copies. Small requests are only noticed in the next
+    /// turn, and would wait for milliseconds if the limit were higher.
     private static let bytes = 256 << 10
 
     private(set) var completed = 0

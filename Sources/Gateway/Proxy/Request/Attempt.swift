@@ -1,13 +1,12 @@
 import Posix
 
-/// One try of a request at a backend.
 struct Attempt {
-    /// The connection that has the request, or is being made for it.
+    /// The backend connection that carries the request, or that is being opened for it.
     var upstream = Slot.none
-    /// Within the request's upstream; -1 where there is no attempt.
+    /// The backend's index within the request's upstream, or -1 if no attempt is in progress.
     var backendIndex: Int32 = -1
-    /// Stays when the attempt is over.
+    /// The start time of the attempt. The value remains valid after the attempt has ended.
     var startedAt = Instant.zero
-    /// It is counted by its upstream's gate.
+    /// Whether the attempt counts against its upstream's concurrency limit in `UpstreamGate`.
     var hasRoom = false
 }

@@ -1,15 +1,14 @@
-/// What the body of an answer goes through on its way to the client.
+/// Processes a response body on its way to the client: compresses it, copies it into the cache, or both.
 struct BodyPipe {
-    /// Nil: the body stays as it is.
+    /// The content coding that the filter applies, or nil if the body is not compressed.
     let coding: ContentCoding?
     let encoder: BodyEncoder?
-    /// The client has not got all that came of the body.
+    /// Whether the compressor has buffered input that the client has not received yet.
     var holdsBack = false
-    /// It is kept for others, too.
     var keepsBody = false
 }
 
-/// The pipes of a worker, whose memory is used again. They are limited, as each takes up to 1.5 MB.
+/// A worker's pool of reusable body filters. The number of compressors is limited, because each needs up to 1.5 MB.
 struct PipePool: ~Copyable {
     private let limit: Int
     private var spare: [UnsafeMutablePointer<BodyPipe>] = []
@@ -20,7 +19,9 @@ struct PipePool: ~Copyable {
 
     deinit { for pipe in spare { PipePool.free(pipe) } }
 
-    /// For a body of `length` bytes, if that is known. Nil when all compressors are in use.
+    /// Returns a filter for a body, or nil if no compressor is available.
+    ///
+    /// - Parameter length: The length of the body, if known.
     mutating func take(_ coding: ContentCoding?, level: Int32, length: UInt64?) -> UnsafeMutablePointer<BodyPipe>? {
         if coding != nil, lent >= limit { return nil }
         if let index = spare.lastIndex(where: { $0.pointee.coding == coding }) {
@@ -42,7 +43,7 @@ struct PipePool: ~Copyable {
 
     mutating func giveBack(_ pipe: UnsafeMutablePointer<BodyPipe>) {
         if pipe.pointee.coding != nil { lent -= 1 }
-        // Brotli's compressors serve once.
+        // A Brotli compressor cannot be reset, so it is never reused.
         if pipe.pointee.coding == .br || spare.count >= PipePool.mostSpare { return PipePool.free(pipe) }
         spare.append(pipe)
     }

@@ -1,28 +1,26 @@
-/// What the cache has to do with a request.
 enum CacheUse: UInt8 {
-    /// It was not asked.
+    /// The cache was not consulted.
     case none
-    /// It answers.
     case hit
-    /// What the backend answers may be kept.
+    /// The cache has no response, and may store the one from the backend.
     case miss
-    /// The same, and there is a stale answer, about which the backend is asked.
+    /// The cache has a stale response, which is being revalidated. The backend's response may replace it.
     case stale
-    /// It has nothing, and gets nothing.
+    /// The request bypasses the cache, and its response is not stored.
     case pass
 
-    /// There is a `CacheCourse`.
+    /// Whether a request with this status has an initialized `CacheContext`.
     var hasCourse: Bool { self == .hit || self == .miss || self == .stale }
 }
 
-/// What belongs to a request that the cache answers, or that brings it an answer.
+/// The per-request state of a cache hit, fill or revalidation.
 struct CacheCourse {
     var answer: Unmanaged<StoredAnswer>?
     var filling: Unmanaged<Filling>?
     var part = StoredPart.whole
-    /// Of the content, what is still to be sent.
+    /// The range of the cached body that has yet to be sent to the client.
     var rest = 0..<0
-    /// The backend's connection serves others afterwards.
+    /// Whether the backend connection that revalidated the response can be reused afterwards.
     var isClean = false
 
     func release() {
@@ -31,13 +29,14 @@ struct CacheCourse {
     }
 }
 
-/// What a client gets of a stored answer, RFC 9110 sections 13 and 14.
+/// The part of a cached response that a client gets, given its conditional and Range header fields (RFC 9110 sections
+/// 13 and 14).
 enum StoredPart {
     case whole
-    /// It has that already.
+    /// The client's copy is current, so it gets a 304.
     case notModified
     case range(Range<Int>)
-    /// It wants a range that there is not.
+    /// The requested range lies outside the body, so the client gets a 416.
     case none
 }
 
@@ -75,7 +74,7 @@ extension StoredAnswer {
         value(of: "last-modified:").flatMap { HTTPDate.seconds(in: $0) }.map { $0 <= since } ?? false
     }
 
-    /// By the weak comparison of RFC 9110 section 8.8.3.2.
+    /// Whether an If-None-Match list matches this response's ETag by weak comparison (RFC 9110 section 8.8.3.2).
     private func hasTag(in list: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         guard let own = value(of: "etag:").map(Self.opaque) else { return false }
         var position = list.start
@@ -91,7 +90,7 @@ extension StoredAnswer {
             ? UnsafeRawBufferPointer(rebasing: tag[2...]) : tag
     }
 
-    /// Whether a part fits what a client has: only with a strong validator, RFC 9110 section 13.1.5.
+    /// Whether an If-Range value matches this response. Only a strong validator can match (RFC 9110 section 13.1.5).
     private func isValidator(_ value: UnsafeRawBufferPointer) -> Bool {
         if value.first == UInt8(ascii: "\"") {
             return self.value(of: "etag:")?.isExactly(value) ?? false

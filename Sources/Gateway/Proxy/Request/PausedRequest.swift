@@ -1,8 +1,9 @@
-/// A request that waits between two steps of its route.
+/// A handle with which any thread can resume a request that is suspended between two steps of its route.
 package struct PausedRequest: Hashable, Sendable {
     package var worker: Int
     package var request: RequestSlot
-    /// Different for each pause of a worker, never 0: another request can have its place by then.
+    /// Identifies this suspension within its worker, and is never 0. It guards against resuming another request that
+    /// has since reused the slot.
     package var number: UInt64
 
     package init(worker: Int, request: RequestSlot, number: UInt64) {
@@ -12,30 +13,31 @@ package struct PausedRequest: Hashable, Sendable {
     }
 }
 
-/// What a request has waited for between two steps.
+/// The result that a suspended request was waiting for, delivered when it is resumed.
 package enum PauseEnd: Sendable {
     case limit(LimitDecision)
     case credential(CredentialVerdict)
     case forward(ForwardVerdict)
 }
 
-/// Why a server that decides who may ask has not let a request in.
+/// The reason why a forward-auth server did not admit a request.
 package enum ForwardVerdict: Sendable {
-    /// It was not asked, or has said who it is.
+    /// There is no rejection: the server has not been queried yet, or it has identified the client.
     case unknown
     case unauthenticated, forbidden, unverifiable
 }
 
-/// What came of a credential that a request shows.
+/// The result of verifying a credential that a request presents.
 package enum CredentialVerdict: Sendable {
-    /// Nobody was asked.
+    /// The credential has not been checked yet.
     case unknown
     case right, wrong
-    /// Whoever knows can not be asked, or has too much to do.
+    /// The verifier is unreachable or overloaded.
     case unverifiable
 }
 
-/// What the steps to come need of a request whose head is not there any more. Its fields and the head itself lie behind it.
+/// The parse results that a suspended request needs in order to resume. In the request's buffer, this struct is
+/// followed by the parsed fields, the normalized path and the raw head.
 struct PausedHead {
     var head: RequestHead
     var trace: RequestTrace

@@ -1,4 +1,4 @@
-/// The piece of a body that a worker has just changed, with room in front of it for a head and behind it for framing.
+/// Holds the latest output of a body filter, with space before it for a response head and after it for chunk framing.
 struct PieceBuffer: ~Copyable {
     private static let usualBytes = 96 << 10
 
@@ -7,13 +7,13 @@ struct PieceBuffer: ~Copyable {
 
     deinit { memory.deallocate() }
 
-    /// Begins a piece that goes out behind a head of so many bytes.
+    /// Empties the buffer, leaving space for a head of `headBytes` bytes before the next output.
     mutating func begin(behind headBytes: Int) {
         let start = headBytes + ChunkFraming.maximumSizeBytes
         data = start..<start
     }
 
-    /// Room behind the data for at least `count` bytes.
+    /// Returns space for at least `count` bytes after the data, growing the buffer if necessary.
     mutating func room(for count: Int) -> UnsafeMutableRawBufferPointer {
         if memory.count < data.upperBound + count {
             let size = max(data.upperBound + count, 2 * memory.count, Self.usualBytes)
@@ -29,10 +29,12 @@ struct PieceBuffer: ~Copyable {
         data.isEmpty ? .empty : UnsafeRawBufferPointer(rebasing: memory[data])
     }
 
-    /// Counts bytes that were written into the room.
+    /// Extends the data over `count` bytes that the caller has written into the reserved space.
     mutating func grow(by count: Int) { data = data.lowerBound..<data.upperBound + count }
 
-    /// The piece as it goes on. `trailer`: fields behind the end of a body that is complete.
+    /// Frames the data in place and returns the bytes to send.
+    ///
+    /// - Parameter trailer: The trailer fields to append if the body is complete.
     mutating func framed(
         isChunked: Bool, isComplete: Bool, trailer: UnsafeRawBufferPointer = .empty
     ) -> UnsafeRawBufferPointer {
@@ -43,7 +45,7 @@ struct PieceBuffer: ~Copyable {
         return ScratchFraming.frame(memory, progress, isChunked: isChunked)
     }
 
-    /// Gives back what a long piece has needed.
+    /// Frees the buffer if it has grown beyond its default capacity.
     mutating func tidy() {
         if memory.count <= Self.usualBytes { return }
         memory.deallocate()

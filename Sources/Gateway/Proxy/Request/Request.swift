@@ -1,152 +1,154 @@
 import Posix
 
-/// The place of a request in its worker's slab.
+/// Identifies a request by its index in the worker's request slab.
 package struct RequestSlot: SlabIndex {
     package let index: UInt32
 
     @inline(__always)
     package init(_ index: UInt32) { self.index = index }
 
-    /// Stands for "no request".
     package static let none = RequestSlot(.max)
 }
 
-/// A request that is under way: where it goes, what is kept of it, and how far it got.
+/// The state of an in-flight request: its route, its buffered bytes, its backend attempts and the progress of its
+/// response.
 struct Request {
-    /// What its deadline is for.
+    /// The kind of timeout that is currently armed on a request.
     enum Timer {
         case none, requestBody, backoff, queue, hedge, flush, cache, tunnel
     }
 
-    /// Whether the next attempt draws on the upstream's budget for retries.
+    /// Whether the next attempt is charged to the upstream's retry budget.
     enum RetryCost {
-        /// No backend can have seen the request.
+        /// The retry is free, because no backend can have seen the request.
         case none
         case due, paid
     }
 
-    /// The request waits for room at its upstream, or for a backend.
+    /// The state of a request that is queued for upstream capacity or a reachable backend, or that is suspended.
     struct Wait {
-        /// Of one that tries a backend without having waited.
+        /// The ticket of a request that is not in the queue, because it is suspended or probes a backend without having
+        /// waited.
         static let unplaced = UInt64.max
 
-        /// Of the upstream's `WaitingLine`; 0 while it neither waits nor has others wait for what comes of it.
+        /// The request's ticket in the upstream's `RequestQueue`. It is 0 if the request is neither waiting nor probing
+        /// a backend on behalf of queued requests.
         var ticket: UInt64 = 0
-        /// It may try again before those who still wait.
+        /// Whether the request was woken from the queue, and may therefore go ahead of those still queued.
         var isCalled = false
-        /// Its attempt shows those who still wait whether a backend is back.
+        /// Whether the current attempt is an outage probe, which shows the queued requests whether a backend has
+        /// recovered.
         var isTrying = false
         var isForRoom = false
         var isForBackend = false
-        /// When it gives up.
         var end = Instant.zero
-        /// Of a request that waits between two steps of its route: see `PausedRequest`. 0 for all others.
+        /// The ID of the current suspension (see `SuspendedRequest`), or 0 if the request is not suspended.
         var pause: UInt64 = 0
     }
 
-    /// Its own place.
     var slot = RequestSlot.none
-    /// The connection that it came on; none once it has ended.
+    /// The client connection or stream on which the request arrived, or `.none` once the request has ended.
     var client: Slot
     var timer = Timer.none
     var exchange: Exchange
 
-    // Who asks for what.
+    // MARK: - Client and timing
 
-    /// On whose behalf it was sent: the peer's, unless that is a trusted proxy.
+    /// The client's IP address: that of the socket's peer or, behind a trusted proxy, the forwarded address.
     var address: IPAddress
-    /// Counted as a connection of `address`.
+    /// Whether this request counts against the connection limit of `clientAddress`.
     var isAddressCounted = false
     var startedAt = Instant.zero
-    /// By when it has to be over in all.
+    /// The time at which the request's total timeout expires.
     var deadline = Instant.distantFuture
-    /// For the access log; nil when nothing is logged.
     var logEntry: UnsafeMutablePointer<AccessLogEntry>?
 
-    // What its route does.
+    // MARK: - Route and policies
 
-    /// Nil where its head could not be read; then there is neither `plan` nor `target`.
+    /// The routing table that the request uses. Nil if its head could not be parsed, in which case it has no `plan` or
+    /// `upstreamIndex` either.
     var table: UnsafeMutablePointer<AdoptedTable>?
-    /// What the route does; nil without one. It belongs to `planTable`, or else to `table`.
+    /// The plan of the matched route, or nil if no route matched. It is owned by `planTable` if that is set, and
+    /// otherwise by `table`.
     var plan: UnsafePointer<RoutePlan>?
-    /// The table by which it was routed, once it has gone on to another one.
+    /// The routing table that originally matched the request. It is only set once the request has moved to a newer
+    /// table.
     var planTable: UnsafeMutablePointer<AdoptedTable>?
-    /// What the texts of its route say of it: see `RequestFacts`.
+    /// The encoded `RequestVariables` that the route's templates use.
     var facts = HeldBytes.none
-    /// Who asks, where the route wants to know. In memory of the table by which it was routed, or of `token`.
+    /// The authenticated consumer, if the route requires one. It is owned by `token` or by the table that routed the
+    /// request.
     var consumer: UnsafePointer<KnownConsumer>?
-    /// The token to which `consumer` belongs, if it does. Retained until the request ends.
+    /// The verified token that owns `consumer`, if any. It is retained until the request ends.
     var token: Unmanaged<VerifiedToken>?
-    /// What came of its credential, where it has waited for that.
+    /// The result of the credential check for which the request was suspended.
     var credentialVerdict = CredentialVerdict.unknown
     var forwardVerdict = ForwardVerdict.unknown
-    /// How many of the route's issuers need not be asked for the key of its token any more.
+    /// The number of the route's token issuers for which a key refresh has already been tried or is unnecessary.
     var issuersPassed: UInt8 = 0
-    /// The index of the issuer whose keys the request waits for.
+    /// The index of the token issuer whose keys the request is waiting for.
     var askedIssuer: UInt8?
-    /// One of them could not tell.
+    /// Whether the keys of one of the route's token issuers could not be fetched.
     var hasIssuerFailed = false
-    /// How many of the route's limits have admitted it.
     var limitsPassed: UInt8 = 0
-    /// What the next one says, where the request has waited for that.
+    /// The decision of the next rate limit, if the request was suspended to wait for it.
     var limitDecision = LimitDecision.unknown
-    /// Counted by a limit for as long as the request lasts; 0 for none.
+    /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
     var countedKey: UInt64 = 0
-    /// It is a gRPC call, in which both sides may speak at any time.
+    /// Whether the request is a gRPC call, in which either side may send at any time.
     var isCall = false
-    /// A mirror gets it once all of it is there.
+    /// Whether the request is to be mirrored once its body is complete.
     var isMirrorDue = false
-    /// In which the client gets the answer if that can be compressed.
+    /// The content coding that is negotiated with the client, used if the response turns out to be compressible.
     var coding: ContentCoding?
     var cacheUse = CacheUse.none
-    /// Where it is routed to, within the targets of `table`; -1 for nowhere.
+    /// The index of the request's upstream in the `targets` of `table`, or -1 for none.
     var target: Int32 = -1
 
-    // Its bytes.
+    // MARK: - Request bytes
 
-    /// As it is sent, for as long as it may have to be sent again. Of one that the gateway answers, lines of the answer.
+    /// The request as it is sent to backends, retained while a retry is possible. For a local response, this buffer
+    /// holds extra response header lines instead.
     var kept = HeldBytes.none
     var body = BodyDecoder(.none)
-    /// Everything of the body was taken from the engine.
+    /// Whether the entire request body has been consumed from the engine.
     var isBodyRead = true
-    /// The backend has asked for the body, or the client has begun to send it without being asked.
+    /// Whether the backend has sent 100 Continue, or the client has started to send the body without waiting for that.
     var isBodyDue = false
-    /// Bytes of the body without its framing, counted for chunked ones.
+    /// The decoded length of the request body so far. It is only counted for chunked bodies.
     var bodyBytes: UInt64 = 0
-    /// Bytes of the body since the deadline for it was set, of a call also those of its answer.
+    /// The number of request body bytes since the body timer was armed. For a gRPC call, response bytes count too.
     var bodyBytesSinceCheck = 0
-    /// Bytes received for it and sent in answer to it.
     var receivedBytes: UInt64 = 0
     var sentBytes: UInt64 = 0
 
-    // Its attempts.
+    // MARK: - Backend attempts
 
     var attempt = Attempt()
-    /// At a second backend while the first one has not answered: never beside a `status`, nor on the same connection.
+    /// The hedged attempt at a second backend. It exists only before `status` is set, and never shares a connection
+    /// with `attempt`.
     var second = Attempt()
-    /// What there is between both.
     var race = Hedge()
     var attempts = 0
     var tried = TriedBackends()
-    /// The backend that its cookie names, -1 for none.
+    /// The index of the backend that the sticky session cookie names, or -1 for none.
     var stickyBackend: Int32 = -1
     var retryCost = RetryCost.none
-    /// The next attempt must not take a connection from the pool: one from there was dead.
+    /// Whether the next attempt must open a new connection, because a pooled one turned out to be dead.
     var needsFreshConnection = false
     var wait = Wait()
 
-    // Its answer.
+    // MARK: - Response
 
-    /// In which the client is told of errors; nil: what is kept of the request says it.
+    /// The format of error responses to this client. If nil, it is derived from the head in `replayBuffer`.
     var answerForm: AnswerForm?
-    /// Of the final response, 0 before it.
+    /// The status code of the final response, or 0 before there is one.
     var status: UInt16 = 0
-    /// How the response's body is framed towards the client.
     var replyFraming = BodyFraming.none
-    /// The response's last chunk is on its way. Never before its `status`.
+    /// Whether the end of the response has been handed to the engine. This is never true before `status` is set.
     var isReplyEnded = false
     var compression = CompressionEffect.none
-    /// What the body of the final response goes through; nil mostly.
+    /// The filter that compresses or caches the response body. Most responses have none.
     var pipe: UnsafeMutablePointer<BodyPipe>?
 
     init(_ exchange: Exchange, of address: IPAddress, on client: Slot) {
@@ -155,7 +157,8 @@ struct Request {
         self.client = client
     }
 
-    /// Of those that stand at the fields. Debug builds and tests assert them before each event that is reported.
+    /// A description of the first invariant that the request violates, or nil. Debug builds and tests assert on this
+    /// before each exchange event.
     var brokenInvariant: StaticString? {
         if client == .none { return "the request has ended" }
         if table == nil, plan != nil || target >= 0 { return "routed without a table" }
@@ -167,11 +170,12 @@ struct Request {
         return nil
     }
 
-    /// The client holds the body back until the backend asks for it (RFC 9110 section 10.1.1): the backend is waited for.
+    /// Whether the client is withholding the body until the backend sends 100 Continue (RFC 9110 section 10.1.1). The
+    /// backend's timeout applies during that time.
     @inline(__always)
     var awaitsContinue: Bool { !isBodyRead && !isBodyDue && exchange.request.expectsContinue }
 
-    /// What is known of it for texts.
+    /// The values that templates can refer to, or nil if the route did not record any.
     var knownFacts: RequestFacts? {
         if facts.base == nil { return nil }
         var known = RequestFacts(facts.bytes)
@@ -179,14 +183,13 @@ struct Request {
         return known
     }
 
-    /// The upstream that it is routed to.
     @inline(__always)
     var route: UnsafePointer<UpstreamTable>? {
         guard let table, target >= 0 else { return nil }
         return table.pointee.targets.baseAddress! + Int(target)
     }
 
-    /// The backend of the present attempt.
+    /// The backend of the current attempt, or nil if no attempt is in progress.
     @inline(__always)
     var backend: UnsafePointer<BackendSlot>? {
         guard let route, attempt.backendIndex >= 0 else { return nil }

@@ -1,36 +1,37 @@
 import Posix
 
-/// A connection of HTTP/2, whose streams are what the worker sees.
+/// The state of one HTTP/2 connection to a client or a backend. The worker deals only with its streams.
 struct Carrier {
-    /// How far its end has come (RFC 9113 section 6.8).
+    /// The lifecycle of an HTTP/2 connection, from setup to graceful shutdown (RFC 9113 section 6.8).
     enum Phase {
-        /// A backend was dialled, and has not said yet how many streams it takes.
+        /// The connection to a backend is waiting for the first SETTINGS frame, which gives the stream limit.
         case greeting
-        /// It has, and the worker is to be told.
+        /// The backend's first SETTINGS frame has arrived, and `connected` has yet to be reported to the worker.
         case greeted
         case open
-        /// The peer was told to begin nothing new, and what it began before it knew is served.
+        /// The first GOAWAY of a graceful shutdown has been sent. Streams that the client opened before seeing it are
+        /// still served.
         case warned
-        /// The peer knows which stream was the last one.
+        /// No new streams are opened or accepted, and the existing ones run to completion.
         case leaving
-        /// Nothing more is understood; the worker is to close it.
+        /// No more frames are processed, and the worker must close the connection.
         case over
     }
 
-    /// Data whose frame has begun.
+    /// A DATA frame whose header has been parsed and whose payload is still arriving.
     struct OpenData {
         var stream: Int32 = 0
-        /// What is still to come.
+        /// The number of data bytes of the frame that have not arrived yet, excluding padding.
         var count = 0
         var padding = 0
         var endsStream = false
     }
 
-    /// A head whose fields are coming.
     struct OpenHead {
-        /// 0 when there is none.
+        /// The stream that the header block belongs to, or 0 if no block is in progress.
         var stream: Int32 = 0
-        /// Nil: nobody wants it, but the fields that it has remembered have to be known.
+        /// The stream that receives the fields. If it is nil, the block is decoded only to keep the HPACK dynamic table
+        /// in sync.
         var channel: UnsafeMutablePointer<StreamChannel>?
         var rules = HeadRules(.request)
         var priority: StreamPriority?
@@ -41,79 +42,81 @@ struct Carrier {
 
     let store: UnsafeMutablePointer<StreamStore>
     let slot: Slot
-    /// The peer is a client.
+    /// True if the peer is a client, and false if it is a backend.
     let isServing: Bool
-    /// Of the longest head that is taken.
+    /// The size limit for a message head received on this connection.
     let headBytes: Int
-    /// The backend may choose HTTP/1.1.
+    /// True if the backend may select HTTP/1.1 instead of HTTP/2 through ALPN.
     var isChoice = false
-    /// Something came from the backend since that was last asked.
+    /// True if any frame has arrived since the worker last checked the backend's liveness.
     var wasHeard = false
-    /// The backend has said something of a request since it was last asked whether it is there.
+    /// True if a HEADERS or DATA frame has arrived since the last keepalive PING was sent.
     var hasSpoken = true
     var phase = Phase.open
-    /// One side has said which stream is the last one: the connection ends with it.
+    /// True once either side has sent its final GOAWAY. The connection ends when its last stream does.
     var isEnding = false
     var flood = FloodGuard()
-    /// Why it ends, if that is a flood.
+    /// The kind of flood for which the connection is being closed, if any.
     var excess: FloodKind?
-    /// The last piece of data was as small as a window left it.
+    /// True if flow control limited the previous DATA frame to a tiny size.
     var wasCut = false
-    /// The head that is being received.
+    /// Translates the client's header block that is being received to HTTP/1.1. It is nil between blocks.
     var head: UnsafeMutablePointer<StreamedRequest>?
     var firstStream: UnsafeMutablePointer<StreamChannel>?
-    /// Linked in the list of those that have something to say.
+    /// True while the connection is linked into the list of connections that have output to flush.
     var isDirty = false
     var nextDirty: UnsafeMutablePointer<Carrier>?
-    /// The engine has closed it, and its streams are still to be told.
+    /// True once the engine has closed the socket. The connection is freed after its streams have been reported as
+    /// closed.
     var isClosed = false
 
-    // What comes.
+    // MARK: Inbound state
 
-    /// Frames are understood and sent: from when the peer is reached until one side has ended it.
+    /// True while frames are processed and sent, from when the connection is established until either side ends it.
     var isSpeaking = false
-    /// Of the client's preface, what is still to come.
     var prefaceLeft = 0
-    /// The first frame has come.
     var hasSettings = false
     var openData = OpenData()
     var openHead = OpenHead()
-    /// The beginning of a frame, and of a field.
+    /// `partialFrame` buffers a frame that is split across reads, and `partialField` an HPACK field that is split
+    /// across frames.
     var partFrame = HeldBytes.none
     var partField = HeldBytes.none
     var decoder = FieldDecoder()
     var window = ReceiveWindow()
-    /// Of the streams that the peer began, the last one, and the last one that was taken.
+    /// `highestPeerStreamID` is the highest stream that the peer has opened. `lastAcceptedStreamID` is the highest one
+    /// that was accepted, which GOAWAY reports.
     var lastStream: Int32 = 0
     var lastTaken: Int32 = 0
-    /// The stream that a frame was last about.
+    /// Caches the most recently used stream, to skip the hash table lookup for consecutive frames.
     var recent: UnsafeMutablePointer<StreamChannel>?
-    /// It reads no answers, and is not listened to until it does.
+    /// True while reading is paused because the peer does not read its output.
     var isHeldUp = false
 
-    // What is sent.
+    // MARK: Outbound state
 
-    /// Frames that the engine does not have yet.
+    /// Serialized frames that have not been handed to the engine yet.
     var output = HeldBytes.none
-    /// Answers among them that the peer has asked for by frames of its own.
+    /// The number of SETTINGS and PING acknowledgements in `output`.
     var repliesHeld = 0
-    /// What the engine had before.
+    /// The total number of output bytes that have been handed to the engine.
     var passedBytes: UInt64 = 0
     var encoder: FieldEncoder
-    /// What the peer takes: data of all streams, and of a new one.
+    /// `sendWindow` is the peer's connection-level flow-control window. `initialStreamWindow` is its
+    /// SETTINGS_INITIAL_WINDOW_SIZE.
     var sendWindow: Int32 = ReceiveWindow.standard
     var streamWindow: Int32 = ReceiveWindow.standard
-    /// How many streams it takes at once.
+    /// The peer's SETTINGS_MAX_CONCURRENT_STREAMS.
     var streamLimit: UInt32 = .max
     var nextStream: Int32 = 1
-    /// Streams on which frames still go one way or the other.
+    /// The number of streams that are open or half-closed.
     var openStreams = 0
-    /// Of clients, how many there may be.
+    /// The SETTINGS_MAX_CONCURRENT_STREAMS that the gateway enforces on a client.
     var allowedStreams = 0
-    /// Streams whose data waits for its turn, or for a window.
+    /// The queue of streams whose data is waiting to be scheduled or is blocked by flow control.
     var firstWaiting: UnsafeMutablePointer<StreamChannel>?
     var lastWaiting: UnsafeMutablePointer<StreamChannel>?
-    /// What it can not be gone on with, found while something was written.
+    /// A connection error that was detected where it could not be thrown, such as while writing a frame.
     var fault: StreamError?
 
     init(_ slot: Slot, isServing: Bool, headBytes: Int, store: UnsafeMutablePointer<StreamStore>) {

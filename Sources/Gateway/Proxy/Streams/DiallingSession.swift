@@ -1,28 +1,29 @@
 import Posix
 
-/// What is particular about a connection to a backend: its streams bring answers.
+/// The HTTP/2 logic that is specific to backend connections, where the gateway is the client and streams deliver
+/// responses.
 enum DiallingSession {
-    /// How much of an answer can wait for a slow client.
+    /// The receive window of each backend stream. It bounds how much of a response is buffered for a slow client.
     static let streamWindow: Int32 = 128 << 10
-    /// On one connection, however many the backend takes.
+    /// The limit for concurrent streams on one backend connection, even if the backend allows more.
     static let maximumStreams = 256
-    /// Clients that read slowly never hold up the others.
+    /// The connection window covers the windows of all streams, so that slow clients never block the others.
     private static let connectionWindow = streamWindow * Int32(maximumStreams)
-    /// So much that the backend does not take is enough for one connection.
+    /// A backend connection with this much unsent output gets no new streams.
     private static let longestBacklog = 256 << 10
 
-    /// Greets the backend, and says what the gateway takes.
+    /// Sends the client connection preface, the gateway's SETTINGS and the initial WINDOW_UPDATE.
     static func begin(_ carrier: UnsafeMutablePointer<Carrier>) {
         carrier.pointee.isSpeaking = true
         let preface = ConnectionPreface.text
         let bytes = UnsafeRawBufferPointer(start: preface.utf8Start, count: preface.utf8CodeUnitCount)
         carrier.pointee.store.pointee.pool.append(bytes, to: &carrier.pointee.output)
-        // No pushes, a stream's window, and the longest head.
+        // The settings are ENABLE_PUSH (2), INITIAL_WINDOW_SIZE (4) and MAX_HEADER_LIST_SIZE (6).
         FrameWriter.write([2: 0, 4: Int(streamWindow), 6: carrier.pointee.headBytes], to: carrier)
         FrameWriter.open(by: carrier.pointee.window.grow(to: connectionWindow), 0, carrier)
     }
 
-    /// How many streams the connection may have at once; 0 when it is to get no more.
+    /// Returns how many concurrent streams the connection may have, or 0 if it must not get new streams.
     static func streamLimit(_ carrier: UnsafeMutablePointer<Carrier>) -> Int {
         guard carrier.pointee.phase == .open, carrier.pointee.isSpeaking, carrier.pointee.nextStream < Int32.max - 1024,
             carrier.pointee.output.count < longestBacklog
@@ -36,7 +37,7 @@ enum DiallingSession {
     ) {
         let store = carrier.pointee.store
         if channel.pointee.answer.isBegun {
-            // One that is too long is refused where it is read.
+            // Buffer just over the limit of an oversized trailer section, so that the HTTP/1.1 parser rejects it.
             let room = TrailerSection.maximumBytes + 1 - Int(channel.pointee.inputTrailer.count)
             guard room > 0 else { return }
             var part = field
@@ -45,10 +46,11 @@ enum DiallingSession {
             return store.pointee.pool.append(part, to: &channel.pointee.inputTrailer)
         }
         if channel.pointee.answer.take(field.name, field.value) {
-            // The same with a head: it has no end then.
+            // An oversized head is left unterminated, so that the HTTP/1.1 parser rejects it.
             if hasRoomForHead(channel) { store.pointee.pool.append(field, to: &channel.pointee.text) }
         } else if field.role == .status {
-            // Interim heads need no window, and would pile up while the client does not read.
+            // Interim responses are not flow-controlled, so without a limit they would pile up while the client does
+            // not read.
             guard channel.pointee.text.count <= carrier.pointee.headBytes else {
                 carrier.pointee.openHead.isMalformed = true
                 return
@@ -59,7 +61,8 @@ enum DiallingSession {
         }
     }
 
-    /// Interim heads that the worker has not taken yet can be as long as one head.
+    /// Returns whether more of a response head may be buffered. The limit allows one full head, plus as much again for
+    /// interim responses that the worker has not read yet.
     @inline(__always)
     private static func hasRoomForHead(_ channel: UnsafeMutablePointer<StreamChannel>) -> Bool {
         channel.pointee.text.count <= 2 * channel.pointee.carrier.pointee.headBytes
@@ -88,13 +91,14 @@ enum DiallingSession {
         if channel.pointee.canReceive { store.pointee.enqueue(channel) }
     }
 
-    /// The stream is closed by both sides, or by one for both.
+    /// Handles a backend stream that both sides have ended or that was reset, and queues the completion for the worker.
     static func ended(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
         if channel.pointee.flags.contains(.closing) {
             channel.pointee.flags.insert(.closed)
         } else if !channel.pointee.flags.contains(.inputEnded) {
             channel.pointee.flags.insert(.lost)
-            // Nothing of it was done, and the next one would fare no better.
+            // REFUSED_STREAM guarantees that the request was not processed. Stop using the connection, because the next
+            // stream would be refused too.
             if reason == .refusedStream {
                 channel.pointee.flags.insert(.unseen)
                 let carrier = channel.pointee.carrier
@@ -106,7 +110,8 @@ enum DiallingSession {
         channel.pointee.carrier.pointee.store.pointee.enqueue(channel)
     }
 
-    /// Notes which requests never left, before the connection is given up.
+    /// Marks the requests that were never flushed to the socket as unprocessed, so that they can be retried. Call this
+    /// before the connection is abandoned.
     static func noteUnsent(_ carrier: UnsafeMutablePointer<Carrier>) {
         guard carrier.pointee.isSpeaking else { return }
         var next = carrier.pointee.firstStream
@@ -119,7 +124,7 @@ enum DiallingSession {
 }
 
 extension BufferPool {
-    /// Writes a line of a head behind what is held.
+    /// Appends the field to `buffer` as an HTTP/1.1 field line.
     @inline(__always)
     fileprivate mutating func append(_ field: StreamField, to held: inout HeldBytes) {
         let count = field.name.count + field.value.count + 4

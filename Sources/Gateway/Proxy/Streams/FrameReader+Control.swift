@@ -1,6 +1,7 @@
 import Glibc
 
-/// Frames about the connection, and about streams beside what they carry (RFC 9113 section 6).
+/// Handles the control frames: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM, GOAWAY and PRIORITY_UPDATE (RFC 9113 section
+/// 6).
 extension FrameReader {
     static func readSettings(
         _ head: FrameHead, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
@@ -23,7 +24,8 @@ extension FrameReader {
         _ setting: UInt16, _ value: UInt32, _ carrier: UnsafeMutablePointer<Carrier>
     ) throws(StreamError) {
         switch setting {
-        // The size of its table, pushes, streams at once, a stream's window, the longest frame, extended CONNECT.
+        // The settings are HEADER_TABLE_SIZE (1), ENABLE_PUSH (2), MAX_CONCURRENT_STREAMS (3), INITIAL_WINDOW_SIZE (4),
+        // MAX_FRAME_SIZE (5) and ENABLE_CONNECT_PROTOCOL (8).
         case 1: carrier.pointee.encoder.setLimit(Int(value))
         case 2: guard value <= (carrier.pointee.isServing ? 1 : 0) else { throw .protocolError }
         case 3: carrier.pointee.streamLimit = value
@@ -34,7 +36,8 @@ extension FrameReader {
         }
     }
 
-    /// RFC 9113 section 6.9.2: of the streams that there are, too.
+    /// Applies SETTINGS_INITIAL_WINDOW_SIZE, which also adjusts the send windows of existing streams (RFC 9113 section
+    /// 6.9.2).
     private static func setWindow(
         _ value: UInt32, _ carrier: UnsafeMutablePointer<Carrier>
     ) throws(StreamError) {
@@ -63,7 +66,8 @@ extension FrameReader {
         carrier.pointee.repliesHeld += 1
     }
 
-    /// The client has heard that it is to begin nothing new.
+    /// Completes a graceful shutdown when the PING is acknowledged. The client has then seen the first GOAWAY, so the
+    /// last accepted stream is final.
     private static func sayLast(_ carrier: UnsafeMutablePointer<Carrier>) {
         guard carrier.pointee.phase == .warned else { return }
         carrier.pointee.phase = .leaving
@@ -117,7 +121,8 @@ extension FrameReader {
         }
     }
 
-    /// RFC 9218 section 7.1. Of a stream that is to come, the request says it again.
+    /// Handles PRIORITY_UPDATE (RFC 9218 section 7.1). An update for a stream that is not open yet is ignored, because
+    /// its request carries the priority too.
     static func readPriority(
         _ head: FrameHead, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
     ) throws(StreamError) {

@@ -1,5 +1,5 @@
-/// Heads, which may come in several frames (RFC 9113 section 4.3). All of them are decompressed, whether anybody wants them or not: the
-/// next ones refer to their fields.
+/// Handles HEADERS and CONTINUATION frames (RFC 9113 section 4.3). Every header block is decoded, even for a closed or
+/// refused stream, because later blocks depend on the HPACK dynamic table.
 extension FrameReader {
     static func readHead(
         _ head: FrameHead, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
@@ -35,7 +35,8 @@ extension FrameReader {
             return Carrier.OpenHead(channel: channel, rules: HeadRules(.trailer))
         }
         guard head.stream & 1 == 1 else { throw .protocolError }
-        // The client did not know yet that this one is over, or that nothing more is begun.
+        // The stream is already closed or was refused, which the client may not have known yet. Decode the block and
+        // discard it.
         guard head.stream > carrier.pointee.lastStream else { return Carrier.OpenHead(rules: HeadRules(.trailer)) }
         carrier.pointee.lastStream = head.stream
         if carrier.pointee.isEnding { return Carrier.OpenHead() }
@@ -83,7 +84,9 @@ extension FrameReader {
         end(head, carrier)
     }
 
-    /// - Returns: how many bytes were whole fields.
+    /// Decodes and dispatches the complete fields in `block`.
+    ///
+    /// - Returns: The number of bytes consumed.
     private static func takeFields(
         _ block: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
     ) throws(StreamError) -> Int {
@@ -91,7 +94,8 @@ extension FrameReader {
         var position = 0
         while var field = try carrier.pointee.decoder.next(block, at: &position, texts) {
             guard let channel = carrier.pointee.openHead.channel else {
-                // A request under a number that is used up would never be answered, RFC 9113 section 5.1.1.
+                // A new request that reuses an old stream ID would never get a response, so it is a connection error
+                // (RFC 9113 section 5.1.1).
                 if carrier.pointee.openHead.rules.section == .trailer, field.name.first == .colon {
                     throw .protocolError
                 }

@@ -1,7 +1,7 @@
 import Posix
 
-/// Reads the frames that come on a connection (RFC 9113 section 4), and notes on its streams what they bring. What follows from that
-/// is carried out by `StreamEngine`. It throws where the connection can not be gone on with.
+/// Parses the incoming frames of an HTTP/2 connection (RFC 9113 section 4) and records their effects on its streams.
+/// `HTTP2Layer` then reports those effects to the worker. Connection errors are thrown.
 enum FrameReader {
     private typealias Bytes = UnsafeRawBufferPointer
 
@@ -38,7 +38,8 @@ enum FrameReader {
         rest = Bytes(rebasing: rest[count...])
     }
 
-    /// How much of a frame has to be there: all of it, but for data, which is taken as it comes.
+    /// Returns how many bytes of a frame must have arrived before it can be handled. That is the whole frame, except
+    /// for DATA, whose payload is streamed.
     @inline(__always)
     private static func neededBytes(_ bytes: UnsafeRawBufferPointer) throws(StreamError) -> Int {
         guard bytes.count >= FrameHead.byteCount else { return FrameHead.byteCount }
@@ -73,7 +74,7 @@ enum FrameReader {
             guard kind == .settings, !head.flags.contains(.acknowledgement) else { throw .protocolError }
             carrier.pointee.hasSettings = true
         }
-        // Nothing comes within a head.
+        // No other frame may be interleaved with a header block, and CONTINUATION is valid only inside one.
         let isWithinHead = carrier.pointee.openHead.stream != 0
         guard isWithinHead == (kind == .continuation), !isWithinHead || head.stream == carrier.pointee.openHead.stream
         else { throw .protocolError }
@@ -96,13 +97,14 @@ enum FrameReader {
         }
     }
 
-    /// Whether nobody has begun the stream yet. Of one that is over, frames may still be on their way.
+    /// Returns whether the stream is idle, meaning that it has never been opened. Frames for a closed stream, in
+    /// contrast, may still be in flight.
     static func isIdle(_ stream: Int32, _ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
         let isOwn = (stream & 1 == 1) != carrier.pointee.isServing
         return isOwn ? stream >= carrier.pointee.nextStream : stream > carrier.pointee.lastStream
     }
 
-    // Data.
+    // MARK: DATA frames
 
     private static func beginData(
         _ head: FrameHead, _ payload: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>
@@ -115,7 +117,8 @@ enum FrameReader {
         let endsStream = head.flags.contains(.endStream)
         if head.length == 0, !endsStream, !StreamEnds.note(.emptyFrames, carrier) { return }
         guard carrier.pointee.window.receive(head.length) else { throw .flowControlError }
-        // This may have taken the last room, for a stream that will not use it.
+        // Check whether a WINDOW_UPDATE is due, because this frame may have used up the connection window for a stream
+        // that is stalled.
         StreamEnds.useConnection(0, carrier)
         if let channel = carrier.pointee.store.pointee.stream(head.stream, on: carrier) {
             if channel.pointee.flags.contains(.inputEnded) { throw .streamClosed }
@@ -149,7 +152,7 @@ enum FrameReader {
     private static func takeData(_ data: UnsafeRawBufferPointer, _ carrier: UnsafeMutablePointer<Carrier>) {
         let store = carrier.pointee.store
         guard let channel = store.pointee.stream(carrier.pointee.openData.stream, on: carrier) else {
-            // Nobody waits for it, and the others need the window.
+            // The stream is closed, so discard its data and credit the connection window, which the other streams need.
             return StreamEnds.useConnection(data.count, carrier)
         }
         if !carrier.pointee.isServing {

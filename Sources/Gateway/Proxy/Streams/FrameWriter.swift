@@ -1,13 +1,16 @@
-/// Writes the frames that a connection says (RFC 9113 section 6). They wait in its output until the end of the turn.
+/// Serializes the outgoing frames of an HTTP/2 connection (RFC 9113 section 6). They are buffered in the connection's
+/// output until the end of the turn.
 enum FrameWriter {
-    /// Of data, which waits on its stream where there is more. Heads and answers come on top.
+    /// DATA frames may fill the connection's output up to this size, and further data waits on its stream. HEADERS and
+    /// control frames may exceed it.
     private static let dataCapacity = 256 << 10
-    /// A connection that has more to say, which nobody takes, ends.
+    /// The hard limit for a connection's unsent output. Exceeding it is a connection error.
     private static let outputCapacity = BufferPool.hugeCapacity
-    /// A smaller piece is one that a window has cut off.
+    /// A DATA frame that flow control limits to fewer bytes than this counts as tiny for flood detection.
     private static let smallestPiece = 256
 
-    /// Room behind the output; nil when there would be too much, or when nothing more is said.
+    /// Reserves space at the end of the connection's output. Returns nil if the connection is no longer active or its
+    /// output limit would be exceeded.
     @inline(__always)
     private static func reserve(_ count: Int, _ carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutableRawPointer? {
         guard carrier.pointee.isSpeaking else { return nil }
@@ -18,7 +21,7 @@ enum FrameWriter {
         return carrier.pointee.store.pointee.pool.reserve(count, behind: &carrier.pointee.output)
     }
 
-    /// A frame with up to eight bytes, which are the last ones of `content`.
+    /// Queues a frame with a payload of at most eight bytes, which are the low-order `bytes` bytes of `content`.
     static func write(
         _ kind: FrameKind, _ flags: FrameFlags = [], on stream: Int32 = 0, _ content: UInt64 = 0, bytes: Int = 0,
         to carrier: UnsafeMutablePointer<Carrier>
@@ -42,19 +45,20 @@ enum FrameWriter {
         carrier.pointee.output.grow(by: FrameHead.byteCount + count)
     }
 
-    /// Has the peer send no more than that beyond what it has sent.
+    /// Queues a WINDOW_UPDATE for a stream, or for the connection if the stream ID is 0. It does nothing if the
+    /// increment is zero.
     static func open(by count: Int32, _ stream: Int32, _ carrier: UnsafeMutablePointer<Carrier>) {
         if count > 0 { write(.windowUpdate, on: stream, UInt64(count), bytes: 4, to: carrier) }
     }
 
-    /// Says which stream was the last one, and why.
     static func sayFarewell(_ last: Int32, _ reason: StreamError, to carrier: UnsafeMutablePointer<Carrier>) {
         write(.goAway, [], UInt64(last) << 32 | UInt64(reason.rawValue), bytes: 8, to: carrier)
     }
 
-    // Heads.
+    // MARK: HEADERS frames
 
-    /// Writes the fields of the thread as a head. Both ends remember fields in the order in which heads are sent, so that none may wait.
+    /// Encodes the store's `fields` and queues them as a HEADERS frame, with CONTINUATION frames if necessary. Header
+    /// blocks are never deferred, because they must be sent in the order in which they update the HPACK dynamic table.
     static func writeHead(on channel: UnsafeMutablePointer<StreamChannel>, isEnd: Bool) {
         let carrier = channel.pointee.carrier
         let store = carrier.pointee.store
@@ -77,7 +81,8 @@ enum FrameWriter {
         if isEnd { StreamEnds.sentEnd(of: channel) }
     }
 
-    /// Makes room for the heads of further frames in a long block; how many frames it has.
+    /// Splits a large header block in place by inserting CONTINUATION frame headers, and returns the total number of
+    /// frames.
     private static func split(_ payload: UnsafeMutableRawPointer, _ length: Int, _ stream: Int32) -> Int {
         let longest = FrameHead.longestPayload
         let last = (length - 1) / longest
@@ -91,9 +96,9 @@ enum FrameWriter {
         return last + 1
     }
 
-    // Data.
+    // MARK: DATA frames
 
-    /// Writes what waits on streams, as far as windows and room allow.
+    /// Queues DATA frames for the streams in the send queue, as far as flow control and the output limit allow.
     static func writeWaiting(_ carrier: UnsafeMutablePointer<Carrier>) {
         let store = carrier.pointee.store
         while hasRoom(carrier), let channel = firstInTurn(carrier) {
@@ -113,7 +118,8 @@ enum FrameWriter {
         return Int(carrier.pointee.output.count) + needed <= dataCapacity && carrier.pointee.fault == nil
     }
 
-    /// The most urgent stream that can send something, and of those the one that waits longest.
+    /// Returns the most urgent stream that is not blocked by flow control. Among equally urgent streams, the one that
+    /// has waited longest wins.
     private static func firstInTurn(_ carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>? {
         var first: UnsafeMutablePointer<StreamChannel>?
         var next = carrier.pointee.firstWaiting
@@ -129,13 +135,14 @@ enum FrameWriter {
         return first
     }
 
-    /// Writes as much of a stream as there is room and a window for.
+    /// Queues as much of one stream's data as flow control and the output limit allow.
     static func writeData(of channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         while channel.pointee.hasOutput, hasRoom(carrier), writePiece(of: channel, carrier) {}
     }
 
-    /// Writes the next frame of a stream's data, and its end with the last one. False when a window is closed.
+    /// Queues the stream's next DATA frame, and ends the stream after the last one. Returns false if nothing can be
+    /// sent, for example because a flow-control window is exhausted.
     private static func writePiece(
         of channel: UnsafeMutablePointer<StreamChannel>, _ carrier: UnsafeMutablePointer<Carrier>
     ) -> Bool {
@@ -146,7 +153,7 @@ enum FrameWriter {
         let isLast = count == there && channel.pointee.flags.contains(.outputEnded)
         let hasTrailer = isLast && !channel.pointee.outputTrailer.isEmpty
         if count > 0 || !hasTrailer {
-            // The frames that follow get room with the first one.
+            // Reserve space for the following frames too, so that the buffer grows only once.
             let ahead = max(count, min(there, dataCapacity - Int(carrier.pointee.output.count)))
             let frames = ahead / FrameHead.longestPayload + 1
             guard let target = reserve(ahead + frames * FrameHead.byteCount, carrier) else { return false }
@@ -167,7 +174,8 @@ enum FrameWriter {
         return true
     }
 
-    /// False when the peer has opened its windows by a few bytes again and again. Once is the rest of a window.
+    /// Returns false, and fails the connection, if the peer keeps opening its windows by only a few bytes. A single
+    /// tiny frame is not counted, because it may just be the remainder of a window.
     private static func admit(_ count: Int, of there: Int, _ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
         let (isCut, wasCut) = (count < there && count < smallestPiece, carrier.pointee.wasCut)
         carrier.pointee.wasCut = isCut
@@ -176,7 +184,7 @@ enum FrameWriter {
         return false
     }
 
-    /// Takes the next bytes that a stream is to send.
+    /// Moves the next `count` bytes of the stream's pending output to `target`.
     private static func take(
         _ count: Int, of channel: UnsafeMutablePointer<StreamChannel>, to target: UnsafeMutableRawPointer
     ) {

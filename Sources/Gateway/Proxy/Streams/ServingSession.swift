@@ -1,16 +1,19 @@
 import Posix
 
-/// What is particular about a client's connection: its streams bring requests.
+/// The HTTP/2 logic that is specific to client connections, where the gateway is the server and streams deliver
+/// requests.
 enum ServingSession {
-    /// An upload whose backend stops leaves room for the others.
+    /// The connection window is twice the largest stream window, so that an upload to a stalled backend does not block
+    /// the other streams.
     private static let connectionWindow = 2 * StreamChannel.longestWindow
 
-    /// Says what the gateway takes.
+    /// Sends the gateway's SETTINGS and the initial WINDOW_UPDATE, and prepares to read the client's preface.
     static func begin(_ carrier: UnsafeMutablePointer<Carrier>, streams: Int) {
         carrier.pointee.isSpeaking = true
         carrier.pointee.prefaceLeft = ConnectionPreface.text.utf8CodeUnitCount
         carrier.pointee.allowedStreams = streams
-        // Requests at once, the longest head, extended CONNECT for WebSockets, and the priorities of RFC 9218.
+        // The settings are MAX_CONCURRENT_STREAMS (3), MAX_HEADER_LIST_SIZE (6), ENABLE_CONNECT_PROTOCOL (8) for
+        // WebSockets, and NO_RFC7540_PRIORITIES (9) from RFC 9218.
         FrameWriter.write([3: streams, 6: carrier.pointee.headBytes, 8: 1, 9: 1], to: carrier)
         FrameWriter.open(by: carrier.pointee.window.grow(to: connectionWindow), 0, carrier)
     }
@@ -27,7 +30,8 @@ enum ServingSession {
         guard carrier.pointee.openHead.rules.section == .request else {
             return head.pointee.addTrailer(field.name, field.value)
         }
-        // Only the first: one byte repeats a remembered field of any length.
+        // Parse only the first Priority field, because HPACK lets a client repeat a field of any length with a single
+        // byte.
         if field.role == .priority, carrier.pointee.openHead.priority == nil {
             carrier.pointee.openHead.priority = StreamPriority(field.value)
         }
@@ -51,7 +55,8 @@ enum ServingSession {
         store.pointee.enqueue(channel)
     }
 
-    /// A body of a stated length has no place for it in HTTP/1.1.
+    /// Stores a request's trailer section for the worker. It is dropped if the request has a Content-Length, because
+    /// HTTP/1.1 allows trailers only after a chunked body.
     private static func endTrailer(
         _ request: UnsafeMutablePointer<StreamedRequest>, _ channel: UnsafeMutablePointer<StreamChannel>,
         _ store: UnsafeMutablePointer<StreamStore>
@@ -59,7 +64,7 @@ enum ServingSession {
         request.pointee.finishTrailer()
         let section = request.pointee.bytes
         guard channel.pointee.form.isChunked, !section.isEmpty else { return }
-        // One that is too long is refused where it is read.
+        // An oversized trailer section can be truncated, because the HTTP/1.1 parser will still reject it.
         let part = UnsafeRawBufferPointer(rebasing: section.prefix(2 * TrailerSection.maximumBytes))
         store.pointee.pool.append(part, to: &channel.pointee.inputTrailer)
     }

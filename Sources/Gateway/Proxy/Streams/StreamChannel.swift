@@ -1,96 +1,97 @@
-/// One stream of HTTP/2, which its worker takes for a connection of HTTP/1.1 with one request on it.
+/// One HTTP/2 stream. To the worker it looks like an HTTP/1.1 connection that carries a single request.
 struct StreamChannel {
     struct Flags: OptionSet {
         let rawValue: UInt32
-        /// Linked in the list of those that have something to tell.
+        /// The stream is linked into the queue of streams that may have a completion for the worker.
         static let queued = Flags(rawValue: 1 << 0)
         static let wantsReceive = Flags(rawValue: 1 << 1)
-        /// The receive is to wait for bytes that were not seen yet.
+        /// The pending receive completes only when new bytes arrive, not for bytes that the worker put back.
         static let wantsMore = Flags(rawValue: 1 << 2)
-        /// The peer has sent all that it has to send.
+        /// The peer has sent END_STREAM.
         static let inputEnded = Flags(rawValue: 1 << 3)
-        /// The worker knows that.
+        /// The end of the input has been delivered to the worker.
         static let endTold = Flags(rawValue: 1 << 4)
-        /// No frame of it goes either way any more.
+        /// The stream is closed at the protocol level, so no more frames are sent or accepted for it.
         static let gone = Flags(rawValue: 1 << 5)
-        /// It ended before its worker was done with it.
+        /// The stream was reset, or its connection failed, before the worker had finished with it.
         static let lost = Flags(rawValue: 1 << 6)
         static let lossTold = Flags(rawValue: 1 << 7)
-        /// The worker waits until its bytes are on their way.
+        /// The worker is waiting for a `sent` completion for the stream's buffered output.
         static let awaitsSent = Flags(rawValue: 1 << 8)
-        /// The worker has sent all that it has to send.
+        /// The worker has written the end of its message.
         static let outputEnded = Flags(rawValue: 1 << 9)
-        /// Linked in its carrier's list of those that have something to send.
+        /// The stream is linked into its connection's queue of streams that have data to send.
         static let waiting = Flags(rawValue: 1 << 10)
-        /// The worker is done with it.
+        /// The worker has finished with the stream and is waiting for it to close.
         static let closing = Flags(rawValue: 1 << 11)
-        /// To be told as closed.
+        /// A `closed` completion has yet to be reported to the worker.
         static let closed = Flags(rawValue: 1 << 12)
-        /// The frame that ends this side was sent.
+        /// A frame with END_STREAM has been queued for the peer.
         static let endSent = Flags(rawValue: 1 << 13)
-        /// To be told that its bytes are on their way.
+        /// A `sent` completion has yet to be reported to the worker.
         static let sent = Flags(rawValue: 1 << 14)
-        /// To a backend: to be told as connected.
+        /// A `connected` completion for this backend stream has yet to be reported to the worker.
         static let opened = Flags(rawValue: 1 << 15)
-        /// The backend has done nothing of the request.
+        /// The backend is known not to have processed the request, so a retry is safe.
         static let unseen = Flags(rawValue: 1 << 16)
     }
 
-    /// To which that of a client's stream grows.
+    /// The size up to which the receive window of a client's stream grows.
     static let longestWindow: Int32 = 1 << 20
 
     let carrier: UnsafeMutablePointer<Carrier>
-    /// Of a stream to a backend, once it is known.
+    /// The stream identifier. For a backend stream it is 0 until the request head is sent.
     var id: Int32
-    /// None until a worker has given it one.
+    /// The stream's slot in the worker. It is `.none` until the worker adopts the stream.
     var slot = Slot.none
     var flags: Flags = []
     var form = StreamedRequest.Form()
-    /// Of a WebSocket.
+    /// The Sec-WebSocket-Key that the gateway generated, if the stream is a WebSocket.
     var key: WebSocketKey?
 
-    // Towards the worker.
+    // MARK: Input for the worker
 
-    /// The head.
+    /// The received head, translated to HTTP/1.1, that has not been delivered to the worker yet.
     var text = HeldBytes.none
     var data = HeldBytes.none
     var inputTrailer = HeldBytes.none
-    /// Bytes that the worker put back.
+    /// Delivered bytes that the worker has put back. The next receive returns them first.
     var unread = HeldBytes.none
-    /// Of a backend.
+    /// The translation state of the response. Only backend streams use it.
     var answer = BackendAnswer()
     var receiveLimit = 0
-    /// How much the peer may send before the worker asks for more, and how much of that it has used since this last grew.
+    /// `receiveWindow` limits how much the peer may send before the worker asks for more. `consumedSinceGrowth` counts
+    /// the bytes consumed since that window was last enlarged.
     var window: ReceiveWindow
     var used: Int32 = 0
-    /// Of the body, as the head states it, what is still to come.
+    /// The number of body bytes still expected according to Content-Length, or nil if the length is unknown.
     var restLength: UInt64?
-    /// Bytes of data that the worker has, and for which the window was not opened again.
+    /// The number of data bytes that were delivered to the worker but not yet credited to the flow-control windows.
     var taken = 0
 
-    // Towards the peer.
+    // MARK: Output for the peer
 
     var reply = ReplyBody.unbegun
     var output = HeldBytes.none
-    /// The end of what is to be sent, which still lies where the worker has it.
+    /// The tail of the pending output, which still points into the worker's buffer. It must be framed or copied before
+    /// the send call returns.
     var direct = UnsafeRawBufferPointer.empty
     var outputTrailer = HeldBytes.none
-    /// How much of it the peer takes. A change of its settings can leave less than nothing.
+    /// The peer's flow-control window for this stream. A change of SETTINGS_INITIAL_WINDOW_SIZE can make it negative.
     var sendWindow: Int32
     var priority = StreamPriority()
-    /// How much was written on the connection before its request.
+    /// The offset of this stream's request in the connection's output. It shows whether any of the request was flushed.
     var requestStart: UInt64 = 0
-    /// The turn in which the oldest bytes of the output were sent.
+    /// The turn in which the worker wrote the oldest bytes of the pending output.
     var sentInTurn: UInt64 = 0
 
-    // Of lists.
+    // MARK: Intrusive list links
 
     var nextReady: UnsafeMutablePointer<StreamChannel>?
     var previous: UnsafeMutablePointer<StreamChannel>?
     var next: UnsafeMutablePointer<StreamChannel>?
     var previousWaiting: UnsafeMutablePointer<StreamChannel>?
     var nextWaiting: UnsafeMutablePointer<StreamChannel>?
-    /// Of those that are found at the same place.
     var nextNeighbour: UnsafeMutablePointer<StreamChannel>?
 
     init(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) {
@@ -100,7 +101,7 @@ struct StreamChannel {
         sendWindow = carrier.pointee.streamWindow
     }
 
-    /// Something that the worker has not seen yet.
+    /// True if there is input, or an end of input, that has not been delivered to the worker yet.
     @inline(__always)
     var hasNews: Bool {
         if !text.isEmpty || !data.isEmpty { return true }
@@ -116,7 +117,7 @@ struct StreamChannel {
     @inline(__always)
     var outputCount: Int { Int(output.count) + direct.count }
 
-    /// Data, or an end, that is not in a frame yet.
+    /// True if data or an END_STREAM is still waiting to be put into a frame.
     @inline(__always)
     var hasOutput: Bool {
         flags.isDisjoint(with: [.gone, .endSent]) && (outputCount > 0 || flags.contains(.outputEnded))

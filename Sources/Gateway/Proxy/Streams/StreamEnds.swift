@@ -1,25 +1,28 @@
 import Posix
 
-/// How streams end at either end of a connection, and what is counted of those who end them.
+/// The state transitions that end HTTP/2 streams on both client and backend connections, and the related flood and
+/// flow-control accounting.
 enum StreamEnds {
-    /// The frame that ends this side is on its way.
     static func sentEnd(of channel: UnsafeMutablePointer<StreamChannel>) {
         channel.pointee.flags.insert(.endSent)
         if channel.pointee.flags.contains(.inputEnded) { return end(channel, .none) }
         guard channel.pointee.carrier.pointee.isServing,
             !channel.pointee.form.isTunnel || channel.pointee.flags.contains(.closing)
         else { return }
-        // The answer is complete, and the rest of the request is of no use (RFC 9113 section 8.1).
+        // The response is complete, so tell the client to stop sending its request with RST_STREAM and NO_ERROR (RFC
+        // 9113 section 8.1).
         abort(channel, .none)
     }
 
-    /// All bytes that there were are on their way, and no end.
+    /// Updates the stream after all its buffered data has been put into frames without ending the stream.
     static func sentAll(of channel: UnsafeMutablePointer<StreamChannel>) {
-        // What was left out is not to be taken for an end.
+        // The worker closed the stream in the middle of a message. Reset it, so that the peer does not mistake the body
+        // for complete.
         if channel.pointee.flags.contains(.closing) { abort(channel, .internalError) }
     }
 
-    /// The peer has sent all that it has to send.
+    /// Updates the stream after the peer has sent END_STREAM. A body that is shorter than its Content-Length resets the
+    /// stream.
     static func heardEnd(of channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         if let rest = channel.pointee.restLength, rest > 0 { return refuse(channel) }
@@ -33,20 +36,21 @@ enum StreamEnds {
         if channel.pointee.flags.contains(.endSent) { end(channel, .none) }
     }
 
-    /// The peer has broken a rule on one stream. That counts, or it could cancel requests without end by making this side reset them.
+    /// Resets a stream on which the peer has violated the protocol. This counts towards the flood limit, because a
+    /// client could otherwise cancel unlimited requests by provoking resets.
     static func refuse(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError = .protocolError) {
         note(.malformed, channel.pointee.carrier)
         abort(channel, reason)
     }
 
-    /// Has nothing more sent or received on a stream, which is told as lost unless its worker was done with it.
+    /// Sends RST_STREAM and closes the stream. The stream is reported as lost unless the worker had finished with it.
     private static func abort(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
         FrameWriter.write(
             .reset, on: channel.pointee.id, UInt64(reason.rawValue), bytes: 4, to: channel.pointee.carrier)
         end(channel, reason)
     }
 
-    /// The stream is closed by both sides, or by one for both.
+    /// Closes a stream that both sides have ended or that was reset, and queues any completion that the worker needs.
     static func end(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
         let store = channel.pointee.carrier.pointee.store
         store.pointee.leave(channel)
@@ -56,7 +60,7 @@ enum StreamEnds {
         } else if !channel.pointee.flags.contains(.outputEnded) || channel.pointee.outputCount > 0 {
             channel.pointee.flags.insert(.lost)
         } else if channel.pointee.form.isTunnel, !channel.pointee.flags.contains(.inputEnded) {
-            // Its worker still waits for the client's end.
+            // The worker is still waiting for the client to end its half of the tunnel.
             channel.pointee.flags.insert(.lost)
         } else {
             return
@@ -64,10 +68,11 @@ enum StreamEnds {
         store.pointee.enqueue(channel)
     }
 
-    /// Counts what costs its sender little; false when the connection ends for it.
+    /// Counts one event towards the client's flood limit. Returns false, and fails the connection, if the limit is
+    /// exceeded.
     @discardableResult
     static func note(_ kind: FloodKind, _ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
-        // Backends belong to the operator.
+        // Backends belong to the operator, so flood limits do not apply to them.
         guard carrier.pointee.isServing else { return true }
         if carrier.pointee.flood.note(kind, at: carrier.pointee.store.pointee.now) { return true }
         carrier.pointee.excess = kind
@@ -75,9 +80,10 @@ enum StreamEnds {
         return false
     }
 
-    // Windows.
+    // MARK: Flow control
 
-    /// Data of a stream was used, or is of no use.
+    /// Credits consumed or discarded data to the stream and connection windows, and sends WINDOW_UPDATE frames when
+    /// they are due.
     static func use(_ count: Int, of channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         useConnection(count, carrier)
@@ -89,7 +95,8 @@ enum StreamEnds {
         FrameWriter.open(by: carrier.pointee.window.use(count, isShared: true), 0, carrier)
     }
 
-    /// The worker has all that there is of a stream, and may keep it for long without asking for more. The others need the window.
+    /// Credits the connection window once a stream's entire input has been delivered. The worker may hold that data for
+    /// a long time without asking for more, and the other streams need the window.
     static func openConnection(_ channel: UnsafeMutablePointer<StreamChannel>) {
         guard channel.pointee.flags.contains(.inputEnded), channel.pointee.data.isEmpty, channel.pointee.taken > 0,
             channel.pointee.carrier.pointee.isSpeaking

@@ -2,13 +2,15 @@ import Glibc
 import Posix
 import TLS
 
-/// Connections to backends that speak HTTP/2. Towards the worker each has a slot, and so has each of their streams, which takes one
-/// request of HTTP/1.1 and brings the answer.
+/// HTTP/2 connections to backends. Each connection has a slot, and so does each of its streams, which accepts one
+/// HTTP/1.1 request and delivers the response.
 extension StreamEngine where Base: ~Copyable {
-    /// Has a connection that was just begun speak HTTP/2: `connected` comes once the backend has said how many streams it takes.
+    /// Sets up HTTP/2 on a backend connection whose connect has just started. `connected` is reported once the
+    /// backend's SETTINGS have arrived.
+    ///
     /// - Parameters:
-    ///   - isChoice: the backend may choose HTTP/1.1 in the handshake of TLS. Then the connection is one of that.
-    ///   - headBytes: of the longest head that is taken.
+    ///   - allowsHTTP1: True if the backend may select HTTP/1.1 through ALPN, which leaves an ordinary connection.
+    ///   - maxHeadBytes: The size limit for response heads.
     mutating func carry(dialled slot: Slot, isChoice: Bool, headBytes: Int) {
         let carrier = UnsafeMutablePointer<Carrier>.allocate(capacity: 1)
         carrier.initialize(to: Carrier(slot, isServing: false, headBytes: headBytes, store: store))
@@ -17,7 +19,8 @@ extension StreamEngine where Base: ~Copyable {
         insert(carrier)
     }
 
-    /// TCP, and TLS if there is any, are there.
+    /// Sends the connection preface once TCP and any TLS handshake are complete. If ALPN selected HTTP/1.1, it returns
+    /// `connected` instead.
     mutating func greet(_ carrier: UnsafeMutablePointer<Carrier>) -> Completion? {
         let slot = carrier.pointee.slot
         if carrier.pointee.isChoice, base.applicationProtocol(slot) != .http2 {
@@ -30,14 +33,14 @@ extension StreamEngine where Base: ~Copyable {
         return nil
     }
 
-    /// Whether a connection speaks HTTP/2.
     func isCarrier(_ slot: Slot) -> Bool { carrier(slot) != nil }
 
-    /// How many streams a connection to a backend may have at once; 0 when it is to get no more.
+    /// Returns how many concurrent streams a backend connection may have, or 0 if it must not get new streams.
     func streamLimit(_ slot: Slot) -> Int { carrier(slot).map(DiallingSession.streamLimit) ?? 0 }
 
-    /// Gives a request a stream on a connection to its backend.
-    /// - Parameter isTold: `connected` follows.
+    /// Creates a stream for one request on a backend connection.
+    ///
+    /// - Parameter reportsConnected: True if a `connected` completion should follow for the stream's slot.
     mutating func openStream(_ slot: Slot, on connection: Slot, isTold: Bool) {
         guard let carrier = carrier(connection) else { preconditionFailure("streams are on connections of HTTP/2") }
         let channel = store.pointee.insert(0, on: carrier)
@@ -48,16 +51,17 @@ extension StreamEngine where Base: ~Copyable {
         store.pointee.enqueue(channel)
     }
 
-    /// The worker has the whole answer. False when the backend has not ended its side yet: `closed` follows when it does. To reset
-    /// the stream for that would count against this side.
+    /// Finishes a backend stream whose response the worker has received completely. Returns false if the stream is
+    /// still open, in which case `closed` follows later. The stream is not reset, because servers count resets against
+    /// a client.
     mutating func endStream(_ slot: Slot) -> Bool {
         guard let channel = stream(slot), !channel.pointee.flags.contains(.gone) else { return true }
         channel.pointee.flags.insert(.closing)
         return false
     }
 
-    /// Asks whether the backend is still there; false when it was asked since it said anything else. Servers of gRPC end connections
-    /// that ask more often.
+    /// Sends a keepalive PING to the backend. Returns false, and sends nothing, if no HEADERS or DATA have arrived
+    /// since the last PING, because gRPC servers close connections that ping more often.
     mutating func ping(_ slot: Slot) -> Bool {
         guard let carrier = carrier(slot), carrier.pointee.isSpeaking, carrier.pointee.hasSpoken else { return false }
         carrier.pointee.hasSpoken = false
@@ -65,14 +69,14 @@ extension StreamEngine where Base: ~Copyable {
         return true
     }
 
-    /// Whether anything has come on the connection since the last call.
     func wasHeard(_ slot: Slot) -> Bool {
         guard let carrier = carrier(slot) else { return false }
         defer { carrier.pointee.wasHeard = false }
         return carrier.pointee.wasHeard
     }
 
-    /// What a stream to a backend has to tell; nil when that is nothing yet. What came before a loss is told first.
+    /// Returns the next completion for a backend stream, or nil if there is none yet. Data that arrived before a
+    /// failure is delivered first.
     mutating func tell(dialled channel: UnsafeMutablePointer<StreamChannel>) -> Completion? {
         let slot = channel.pointee.slot
         if channel.pointee.flags.contains(.closed) {
@@ -99,7 +103,9 @@ extension StreamEngine where Base: ~Copyable {
         return .receivedEnd(slot)
     }
 
-    /// - Returns: how many bytes the head had; nil if it can not be sent.
+    /// Translates the HTTP/1.1 request head in `bytes` and sends it on a new stream ID.
+    ///
+    /// - Returns: The length of the HTTP/1.1 head, or nil if it cannot be translated.
     mutating func submitRequest(
         _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Int? {
@@ -115,9 +121,10 @@ extension StreamEngine where Base: ~Copyable {
         return head.byteCount
     }
 
-    // What is known of the connection below.
+    // MARK: Delivery tracking
 
-    /// How much of a request the backend has acknowledged: nothing, or nobody knows.
+    /// Returns how many sent bytes the backend has acknowledged. For a stream this is 0 if the request is known to be
+    /// unprocessed, and otherwise `.max`, because TCP acknowledgements cannot be attributed to streams.
     func acknowledgedBytes(_ slot: Slot) -> UInt64 {
         guard let channel = stream(slot) else { return base.acknowledgedBytes(slot) }
         return channel.pointee.flags.contains(.unseen) ? 0 : .max

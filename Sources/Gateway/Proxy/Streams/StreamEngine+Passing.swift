@@ -2,12 +2,14 @@ import Posix
 import TLS
 import VirtualIP
 
-/// What a worker asks of any connection: of a stream it is answered here, of the others by the engine below.
+/// The engine operations that a worker can call for any slot. Streams are handled here, and other slots are passed to
+/// the layer below.
 extension StreamEngine where Base: ~Copyable {
     @inline(__always)
     mutating func receive(_ slot: Slot, limit: Int) {
         if let channel = stream(slot) { return wantReceive(channel, limit: limit, more: false) }
-        // What streams hold for clients that read slowly is bounded like what the engine holds.
+        // Read less while the streams' buffer pool is low on memory, so that the data buffered for slow clients is
+        // bounded as it is in the engine.
         let isShort = carriers > 0 && store.pointee.pool.isShort
         base.receive(slot, limit: isShort ? min(limit, Scratch.headCapacity) : limit)
     }
@@ -33,7 +35,7 @@ extension StreamEngine where Base: ~Copyable {
     @inline(__always)
     mutating func watch(_ slot: Slot) { if stream(slot) == nil { base.watch(slot) } }
 
-    /// False for streams: their bytes have to be framed.
+    /// Starts a splice, or returns false if either slot is an HTTP/2 stream, whose data must be framed.
     @inline(__always)
     mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool {
         stream(source) == nil && stream(target) == nil && base.splice(source, to: target, count: count)
@@ -54,10 +56,10 @@ extension StreamEngine where Base: ~Copyable {
     @inline(__always)
     func unsentBytes(_ slot: Slot) -> Int {
         guard let channel = stream(slot) else { return base.unsentBytes(slot) }
-        // Until its end is on its way, a stream waits for its connection, too.
+        // A closing stream also has to wait for its connection's unsent output.
         let carried = channel.pointee.flags.contains(.closing) ? base.unsentBytes(connection(slot)) : 0
         guard isHeldBack(channel) else { return carried }
-        // Whoever learns of it may wait for it.
+        // A caller that sees unsent bytes may wait for them, so arrange for a `sent` completion.
         channel.pointee.flags.insert(.awaitsSent)
         return carried + channel.pointee.outputCount
     }
@@ -86,7 +88,7 @@ extension StreamEngine where Base: ~Copyable {
         base.closeWhenSent(slot)
     }
 
-    // Of the connection that a stream is on.
+    // MARK: Queries that a stream forwards to its connection
 
     @inline(__always)
     private func connection(_ slot: Slot) -> Slot { stream(slot)?.pointee.carrier.pointee.slot ?? slot }
@@ -95,7 +97,7 @@ extension StreamEngine where Base: ~Copyable {
     func subject(_ slot: Slot) -> UnsafeRawBufferPointer { base.subject(connection(slot)) }
     func descriptor(_ slot: Slot) -> Int32 { base.descriptor(connection(slot)) }
 
-    // Never of streams.
+    // MARK: Operations that never apply to streams
 
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
         try base.accept(on: listener, descriptor: descriptor)
@@ -118,7 +120,7 @@ extension StreamEngine where Base: ~Copyable {
 
     func applicationProtocol(_ slot: Slot) -> ApplicationProtocol? { base.applicationProtocol(slot) }
 
-    // Of connections to backends.
+    // MARK: Backend connections
 
     mutating func connect(_ slot: Slot, to address: SocketAddress) throws(SystemError) {
         try base.connect(slot, to: address)

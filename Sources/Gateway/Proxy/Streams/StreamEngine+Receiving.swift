@@ -1,8 +1,9 @@
 import Glibc
 
-/// What a worker hears of a stream: a request as HTTP/1.1 has it, its body as far as there is some, and its end.
+/// Delivers a stream's input to the worker as an HTTP/1.1 message: the head, the body received so far, and the end of
+/// the body.
 extension StreamEngine where Base: ~Copyable {
-    /// What a stream has to tell; nil when that is nothing any more.
+    /// Returns the next completion for a stream in the ready queue, or nil if it has none.
     mutating func tell(_ channel: UnsafeMutablePointer<StreamChannel>) -> Completion? {
         if !channel.pointee.carrier.pointee.isServing { return tell(dialled: channel) }
         let slot = channel.pointee.slot
@@ -31,7 +32,7 @@ extension StreamEngine where Base: ~Copyable {
         return channel.pointee.canReceive ? deliver(channel) : nil
     }
 
-    /// Gives the stream that was told as opened its slot.
+    /// Assigns a slot to the stream that was just reported as `streamOpened`.
     mutating func adoptStream(as slot: Slot) {
         guard let channel = store.pointee.opening else { return }
         store.pointee.opening = nil
@@ -39,7 +40,8 @@ extension StreamEngine where Base: ~Copyable {
         store.pointee.channels[Int(slot.index)] = channel
     }
 
-    /// There is no room for the stream that was told as opened: the client may send its request again.
+    /// Resets the stream that was just reported as `streamOpened` with REFUSED_STREAM, because the worker has no
+    /// capacity for it. The client may retry the request.
     mutating func refuseStream() {
         guard let channel = store.pointee.opening else { return }
         store.pointee.opening = nil
@@ -47,7 +49,7 @@ extension StreamEngine where Base: ~Copyable {
         release(channel)
     }
 
-    /// Forgets a stream. What it held of the connection's window is the others' again.
+    /// Frees a stream and returns its share of the connection window to the other streams.
     mutating func release(_ channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         let held = channel.pointee.taken + Int(channel.pointee.data.count)
@@ -55,11 +57,11 @@ extension StreamEngine where Base: ~Copyable {
         store.pointee.remove(channel)
     }
 
-    /// Has nothing more sent or received on the stream.
+    /// Sends RST_STREAM and stops all traffic on the stream, unless the stream is already closed.
     mutating func reset(_ channel: UnsafeMutablePointer<StreamChannel>, _ reason: StreamError) {
         if channel.pointee.flags.contains(.gone) { return }
         store.pointee.leave(channel)
-        // A backend knows nothing of a stream without a request.
+        // A backend stream gets its ID only with the request head, so the backend does not know this stream yet.
         if channel.pointee.id == 0 { return }
         FrameWriter.write(
             .reset, on: channel.pointee.id, UInt64(reason.rawValue), bytes: 4, to: channel.pointee.carrier)
@@ -70,11 +72,13 @@ extension StreamEngine where Base: ~Copyable {
         if more { channel.pointee.flags.insert(.wantsMore) } else { channel.pointee.flags.remove(.wantsMore) }
         channel.pointee.receiveLimit = more ? Int(channel.pointee.unread.count) + limit : limit
         openWindow(channel)
-        // A backend's end is told to whoever asks for more.
+        // Always queue a backend stream, because it may have an end of input or a failure to report even if it has no
+        // data.
         if channel.pointee.canReceive || !channel.pointee.carrier.pointee.isServing { store.pointee.enqueue(channel) }
     }
 
-    /// The worker asks for more, so that it has used what it had: the client may send as much again.
+    /// Credits the flow-control windows for the data delivered so far. The worker's request for more input shows that
+    /// it has consumed that data.
     private mutating func openWindow(_ channel: UnsafeMutablePointer<StreamChannel>) {
         let count = channel.pointee.taken
         guard count > 0, channel.pointee.carrier.pointee.isSpeaking else { return }
@@ -83,7 +87,8 @@ extension StreamEngine where Base: ~Copyable {
         StreamEnds.use(count, of: channel)
     }
 
-    /// Who sends much to a worker that keeps up is not to wait for the path: each time that a window was used, it doubles.
+    /// Doubles a client stream's window each time a full window has been consumed, so that round-trip time does not
+    /// limit a large upload while the worker keeps up.
     private func growWindow(_ channel: UnsafeMutablePointer<StreamChannel>, _ count: Int) {
         let carrier = channel.pointee.carrier
         guard carrier.pointee.isServing, channel.pointee.window.size < StreamChannel.longestWindow,

@@ -1,15 +1,15 @@
 import Glibc
 
-/// What a worker says on a stream: an answer as HTTP/1.1 has it, which becomes frames. Those of all streams of a connection leave
-/// together at the end of a turn, or as soon as there is much.
+/// Translates the HTTP/1.1 messages that a worker writes to a stream into frames. The frames of all streams on a
+/// connection are flushed together at the end of a turn, or earlier if they exceed `flushThreshold`.
 extension StreamEngine where Base: ~Copyable {
-    /// Data that does not wait for the end of the turn.
+    /// Output beyond this size is flushed at once instead of at the end of the turn.
     private static var longestWait: Int { 16 << 10 }
 
     mutating func send(_ bytes: UnsafeRawBufferPointer, on channel: UnsafeMutablePointer<StreamChannel>) -> SendOutcome
     {
         guard !channel.pointee.flags.contains(.gone), channel.pointee.carrier.pointee.isSpeaking else {
-            // Whoever has gone is told as lost soon.
+            // The stream is closed. If that cut its message short, the loss is also reported through a completion soon.
             return channel.pointee.flags.contains(.outputEnded) ? .done : .failed(code: EPIPE)
         }
         if channel.pointee.output.isEmpty { channel.pointee.sentInTurn = store.pointee.turn }
@@ -20,13 +20,15 @@ extension StreamEngine where Base: ~Copyable {
         return .pending
     }
 
-    /// Data of this turn is as good as sent; what is left of an earlier one, or of much, waits for the peer.
+    /// Returns whether the worker must wait before it sends more. A small amount of output from the current turn counts
+    /// as sent, but a large amount or a leftover from an earlier turn does not.
     func isHeldBack(_ channel: UnsafeMutablePointer<StreamChannel>) -> Bool {
         guard channel.pointee.outputCount > 0 else { return false }
         return channel.pointee.sentInTurn != store.pointee.turn || channel.pointee.outputCount > Self.longestWait
     }
 
-    /// Takes the answer apart. The last piece of a body stays where it is until `keepRest`.
+    /// Parses the worker's HTTP/1.1 output into head, body data and trailers, and returns false if it is malformed. The
+    /// last run of body data stays in the worker's buffer until `copyBorrowedOutput` is called.
     private mutating func take(
         _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Bool {
@@ -67,7 +69,6 @@ extension StreamEngine where Base: ~Copyable {
         channel.pointee.direct = bytes
     }
 
-    /// Copies what was not sent from where the worker has it.
     private mutating func keepRest(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.direct.isEmpty { return }
         store.pointee.pool.append(channel.pointee.direct, to: &channel.pointee.output)
@@ -79,7 +80,9 @@ extension StreamEngine where Base: ~Copyable {
         channel.pointee.flags.insert(.outputEnded)
     }
 
-    /// - Returns: how many bytes the head had; nil if it can not be sent.
+    /// Translates the HTTP/1.1 head in `bytes` and sends it as a HEADERS frame.
+    ///
+    /// - Returns: The length of the HTTP/1.1 head, or nil if it cannot be translated.
     private mutating func submitHead(
         _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<StreamChannel>
     ) -> Int? {
@@ -95,7 +98,7 @@ extension StreamEngine where Base: ~Copyable {
         return head.byteCount
     }
 
-    /// Writes the fields of the thread as a final head, which ends the stream where no body follows.
+    /// Sends the store's `fields` as a request head or final response head, with END_STREAM if no body follows.
     func writeHead(on channel: UnsafeMutablePointer<StreamChannel>) {
         if case .complete = channel.pointee.reply {
             channel.pointee.flags.insert(.outputEnded)
@@ -105,7 +108,8 @@ extension StreamEngine where Base: ~Copyable {
         }
     }
 
-    /// Sends what a stream has to say, unless others wait already; the rest waits with them.
+    /// Sends a stream's pending data at once unless other streams are already queued. Anything left over joins the
+    /// connection's send queue.
     private mutating func speak(on channel: UnsafeMutablePointer<StreamChannel>) {
         let carrier = channel.pointee.carrier
         while channel.pointee.hasOutput, carrier.pointee.firstWaiting == nil,
@@ -120,9 +124,9 @@ extension StreamEngine where Base: ~Copyable {
         store.pointee.markDirty(carrier)
     }
 
-    // Connections.
+    // MARK: Connections
 
-    /// Sends what the connections with news have to say. False when there were none.
+    /// Flushes all connections that are marked dirty. Returns false if there were none.
     mutating func flush() -> Bool {
         var hasSent = false
         while let carrier = store.pointee.popDirty() {
@@ -132,7 +136,7 @@ extension StreamEngine where Base: ~Copyable {
         return hasSent
     }
 
-    /// Sends as many frames as the connection takes now; `sent` says when it takes more.
+    /// Sends as many frames as the socket accepts now. The next `sent` completion resumes sending.
     mutating func pump(_ carrier: UnsafeMutablePointer<Carrier>) {
         let slot = carrier.pointee.slot
         while carrier.pointee.isSpeaking, base.unsentBytes(slot) == 0 {
@@ -157,8 +161,9 @@ extension StreamEngine where Base: ~Copyable {
         if carrier.pointee.isEnding, carrier.pointee.openStreams == 0 { store.pointee.finish(carrier) }
     }
 
-    /// Has the client begin nothing new on the connection, and lose nothing that it has begun (RFC 9113 section 6.8): it hears
-    /// first that an end comes, and which request was the last one when it has heard that.
+    /// Starts a graceful shutdown that loses no request in flight (RFC 9113 section 6.8). It sends a GOAWAY with the
+    /// highest possible stream ID and a PING. Once the PING is acknowledged, a second GOAWAY names the last accepted
+    /// stream.
     mutating func windDown(_ slot: Slot) {
         guard let carrier = carrier(slot), carrier.pointee.isSpeaking, carrier.pointee.phase == .open else { return }
         carrier.pointee.phase = .warned
@@ -166,7 +171,7 @@ extension StreamEngine where Base: ~Copyable {
         FrameWriter.write(.ping, bytes: 8, to: carrier)
     }
 
-    // Ends of streams.
+    // MARK: Closing streams
 
     mutating func finishSending(on channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.gone) { return }
@@ -175,18 +180,19 @@ extension StreamEngine where Base: ~Copyable {
         speak(on: channel)
     }
 
-    /// The worker is done with a stream, whose last bytes may still have to be sent.
+    /// Closes a stream that the worker has finished with, once its remaining output has been sent.
     mutating func closeWhenSent(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if case .tunnel = channel.pointee.reply { finishSending(on: channel) }
         channel.pointee.flags.insert(.closing)
         if case .unbegun = channel.pointee.reply { return close(channel) }
         if channel.pointee.flags.contains(.gone) { return close(channel) }
         if channel.pointee.flags.contains(.endSent) {
-            // Nobody listens to the other side any more.
+            // The worker no longer reads from the stream, so tell the peer to stop sending.
             reset(channel, .none)
             return close(channel)
         }
-        // An answer that was cut short ends when its bytes are sent, in a way that shows it.
+        // A truncated response ends with RST_STREAM once its data has been sent, so that the client sees that it is
+        // incomplete.
         if !channel.pointee.hasOutput { StreamEnds.sentAll(of: channel) }
     }
 

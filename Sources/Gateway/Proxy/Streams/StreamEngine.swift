@@ -1,20 +1,21 @@
 import Glibc
 import Posix
 
-/// What a worker moves bytes with: an engine with TLS, and HTTP/2 on those connections that speak it.
+/// The top layer of a worker's I/O stack. It adds HTTP/2 on top of `TLSLayer` for the connections that use it.
 ///
-/// Towards the worker a stream is a connection of HTTP/1.1 with one request: it has a slot, is received from and sent to, and its
-/// messages are text. So a request takes the same way whatever it came over. A connection that is no stream costs one test a call as
-/// long as there are none.
+/// To the worker, a stream looks like an HTTP/1.1 connection with one request: it has a slot, and its messages are
+/// received and sent as text. So a request takes the same path whatever its protocol. While there are no HTTP/2
+/// connections, the layer costs one branch per call.
 struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
     var base: TransportEngine<Base>
     let store: UnsafeMutablePointer<StreamStore>
     private let capacity: Int
     private let counters: UnsafeMutablePointer<WorkerCounters>
     private var pace = LogPace()
-    /// Connections of HTTP/2.
+    /// The number of HTTP/2 connections, to both clients and backends.
     private(set) var carriers = 0
-    /// Output that a peer does not take, and answers to its own frames among it.
+    /// The limits for a peer that does not read. Reading pauses above `maxBacklog` bytes of output, and the connection
+    /// fails above `maxPendingAcks` unsent acknowledgements.
     private static var longestBacklog: Int { 64 << 10 }
     private static var mostReplies: Int { 1000 }
 
@@ -49,11 +50,11 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         carriers == 0 ? nil : store.pointee.carriers[Int(slot.index)]
     }
 
-    // Turns.
+    // MARK: Event loop
 
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
         guard carriers > 0 else { return try base.wait(until: deadline, now: now) }
-        // Timers have their say after the last completion.
+        // Timers run after the last completion and may have produced output, so flush before blocking.
         _ = flush()
         let deadline = store.pointee.hasWork ? Instant.zero : deadline
         try base.wait(until: deadline, now: now)
@@ -93,7 +94,8 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    /// What an engine's completion means to the worker where it is about a connection of HTTP/2.
+    /// Processes a completion from the layer below if it concerns an HTTP/2 connection. Returns the completion to pass
+    /// on to the worker, or nil if it was consumed.
     private mutating func translate(_ completion: Completion) -> Completion? {
         switch completion {
         case .received(let slot, let bytes):
@@ -119,9 +121,10 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    // Connections of HTTP/2.
+    // MARK: HTTP/2 connections
 
-    /// Has a client's connection speak HTTP/2 from its first bytes on.
+    /// Switches a client connection to HTTP/2. `bytes` are the first bytes received on it, starting with the connection
+    /// preface.
     mutating func carry(
         _ slot: Slot, from bytes: UnsafeRawBufferPointer, streams: Int, headBytes: Int, now: Instant
     ) {
@@ -148,15 +151,16 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
             }
         } catch { return fail(carrier, error) }
         store.pointee.markDirty(carrier)
-        // Whoever reads nothing is not listened to for ever.
+        // Backpressure: stop reading while the peer leaves more than `maxBacklog` bytes of output unread.
         carrier.pointee.isHeldUp =
             carrier.pointee.output.count > Self.longestBacklog && base.unsentBytes(carrier.pointee.slot) > 0
-        // An engine can be told once for all short messages that they are wanted.
+        // Use a small limit after a small read, because an engine can keep one receive armed for all small messages.
         let limit = bytes.count < Scratch.headCapacity / 2 ? Scratch.headCapacity : Scratch.capacity
         if !carrier.pointee.isHeldUp { base.receive(carrier.pointee.slot, limit: limit) }
     }
 
-    /// The peer does what can not be gone on with: it is told, and the connection ends.
+    /// Handles a connection error: sends GOAWAY if the socket is not blocked, aborts all streams and has the worker
+    /// close the connection.
     mutating func fail(_ carrier: UnsafeMutablePointer<Carrier>, _ reason: StreamError) {
         if let excess = carrier.pointee.excess { report(excess, carrier.pointee.slot) }
         carrier.pointee.fault = nil
@@ -175,7 +179,7 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         Log.info("proxy: an HTTP/2 connection\(peer) was ended for too many \(excess.explanation)\(others)")
     }
 
-    /// All streams of the connection are lost.
+    /// Aborts all streams of the connection, discards its unsent output and stops processing frames.
     mutating func lose(_ carrier: UnsafeMutablePointer<Carrier>) {
         if !carrier.pointee.isServing { DiallingSession.noteUnsent(carrier) }
         var next = carrier.pointee.firstStream
@@ -189,7 +193,8 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         store.pointee.pool.giveBack(&carrier.pointee.output)
     }
 
-    /// Says that nothing more comes, unless that was said or can not be. The connection's bytes are the worker's from now on.
+    /// Sends a GOAWAY unless the connection has already finished, and aborts its streams. From then on, the worker
+    /// handles the connection's raw bytes.
     mutating func sayEnd(_ slot: Slot) {
         guard let carrier = carrier(slot), carrier.pointee.isSpeaking else { return }
         if carrier.pointee.phase != .over {
@@ -200,7 +205,8 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
         lose(carrier)
     }
 
-    /// Frees a connection that is closed, once the last of its streams is. False when that is still to come.
+    /// Frees a closed connection once its last stream has been freed. Returns false if the connection cannot be freed
+    /// yet.
     mutating func forget(_ carrier: UnsafeMutablePointer<Carrier>) -> Bool {
         guard carrier.pointee.isClosed else { return false }
         if carrier.pointee.firstStream != nil {

@@ -1,9 +1,9 @@
-/// The streams of one thread, found by connection and number.
+/// A chained hash table of a worker's open HTTP/2 streams, keyed by connection and stream ID.
 struct StreamPlaces {
     private static let bits: UInt64 = 12
 
     private let firsts = UnsafeMutablePointer<UnsafeMutablePointer<StreamChannel>?>.allocate(capacity: 1 << Int(bits))
-    /// Clients choose numbers, and must not be able to choose places.
+    /// The multiplier is random, so that clients, which choose their stream IDs, cannot force hash collisions.
     private let factor = UInt64.random(in: 0 ... .max) | 1
 
     init() { firsts.initialize(repeating: nil, count: 1 << Int(Self.bits)) }

@@ -1,38 +1,37 @@
 import Glibc
 import Posix
 
-/// What the streams of one thread share: their tables, buffers and lists.
+/// The tables, buffers and queues that all HTTP/2 connections and streams of one worker share.
 struct StreamStore: ~Copyable {
     private static let spareHeads = 8
     private static let spareChannels = 1024
 
-    /// By slot.
+    /// The streams, indexed by slot. The entry is nil for a slot that is not a stream.
     let channels: UnsafeMutablePointer<UnsafeMutablePointer<StreamChannel>?>
     let carriers: UnsafeMutablePointer<UnsafeMutablePointer<Carrier>?>
     var pool: BufferPool
-    /// Where bytes for the worker are put: behind the headroom.
+    /// The buffer in which a stream's input is assembled for the worker. The data starts after `Scratch.headroom`.
     let plain: UnsafeMutableRawPointer
     static var plainTotal: Int { Scratch.headroom + Scratch.capacity + (64 << 10) + Scratch.tailroom }
-    /// Where texts of heads are decoded.
     let texts: UnsafeMutableRawPointer
     var fields = FieldVector()
     var now = Instant.zero
     var turn: UInt64 = 1
     var random = SystemRandomNumberGenerator()
-    /// A stream that was told as opened, until it has a slot.
+    /// The stream that was just reported as `streamOpened`, until the worker adopts or refuses it.
     var opening: UnsafeMutablePointer<StreamChannel>?
 
     private var firstReady: UnsafeMutablePointer<StreamChannel>?
     private var lastReady: UnsafeMutablePointer<StreamChannel>?
     private var firstDirty: UnsafeMutablePointer<Carrier>?
-    /// Connections whose end has come nearer.
+    /// The connections with a state change to report to the worker: connected, finished or closed.
     private var news: [Slot] = []
     private var heads: [UnsafeMutablePointer<StreamedRequest>] = []
     private var spares: [UnsafeMutablePointer<StreamChannel>] = []
     private var places = StreamPlaces()
 
     init(capacity: Int, memory: MemoryLimits) {
-        // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
+        // `calloc` does not touch large zeroed allocations, so slots that are never used cost no physical memory.
         channels = calloc(capacity, MemoryLayout<UnsafeMutablePointer<StreamChannel>?>.stride)!
             .bindMemory(to: UnsafeMutablePointer<StreamChannel>?.self, capacity: capacity)
         carriers = calloc(capacity, MemoryLayout<UnsafeMutablePointer<Carrier>?>.stride)!
@@ -55,7 +54,7 @@ struct StreamStore: ~Copyable {
 
     mutating func makeKey() -> WebSocketKey { WebSocketKey(random.next(), random.next()) }
 
-    // Heads that are being received.
+    // MARK: Request translators
 
     mutating func takeHead(bytes: Int) -> UnsafeMutablePointer<StreamedRequest> {
         while let head = heads.popLast() {
@@ -76,7 +75,6 @@ struct StreamStore: ~Copyable {
         head.deallocate()
     }
 
-    /// Gives back what a connection holds.
     mutating func forget(_ carrier: inout Carrier) {
         pool.giveBack(&carrier.partFrame)
         pool.giveBack(&carrier.partField)
@@ -86,9 +84,11 @@ struct StreamStore: ~Copyable {
         carrier.encoder.deallocate()
     }
 
-    // Streams.
+    // MARK: Streams
 
-    /// - Parameter id: 0 for one to a backend that has no request yet.
+    /// Creates a stream on the connection.
+    ///
+    /// - Parameter id: The stream ID, or 0 for a backend stream whose request has not been sent yet.
     mutating func insert(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>
     {
         let channel = spares.popLast() ?? .allocate(capacity: 1)
@@ -100,7 +100,7 @@ struct StreamStore: ~Copyable {
         return channel
     }
 
-    /// Frames name the stream from now on.
+    /// Assigns the stream its ID and registers it, so that incoming frames can find it.
     mutating func open(_ channel: UnsafeMutablePointer<StreamChannel>, as id: Int32) {
         channel.pointee.id = id
         channel.pointee.carrier.pointee.openStreams += 1
@@ -108,7 +108,7 @@ struct StreamStore: ~Copyable {
         places.insert(channel)
     }
 
-    /// The stream that a frame names; nil when it is over, or was never begun.
+    /// Returns the open stream with the given ID, or nil if that stream is closed or idle.
     @inline(__always)
     func stream(_ id: Int32, on carrier: UnsafeMutablePointer<Carrier>) -> UnsafeMutablePointer<StreamChannel>? {
         if let recent = carrier.pointee.recent, recent.pointee.id == id { return recent }
@@ -117,7 +117,8 @@ struct StreamStore: ~Copyable {
         return channel
     }
 
-    /// No frame of the stream goes either way any more.
+    /// Closes the stream at the protocol level, so that no more frames are sent or accepted for it. The stream stays
+    /// allocated for the worker.
     mutating func leave(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.gone) { return }
         channel.pointee.flags.insert(.gone)
@@ -130,7 +131,7 @@ struct StreamStore: ~Copyable {
         if carrier.pointee.openHead.channel == channel { carrier.pointee.openHead.channel = nil }
     }
 
-    /// Forgets a stream that is in no list but its carrier's.
+    /// Frees a stream and its buffers. The stream must not be in the ready queue.
     mutating func remove(_ channel: UnsafeMutablePointer<StreamChannel>) {
         leave(channel)
         if let previous = channel.pointee.previous {
@@ -151,9 +152,9 @@ struct StreamStore: ~Copyable {
         if spares.count < Self.spareChannels { spares.append(channel) } else { channel.deallocate() }
     }
 
-    // Lists.
+    // MARK: Queues
 
-    /// The stream has something to tell to its worker.
+    /// Queues a stream that may have a completion for the worker.
     @inline(__always)
     mutating func enqueue(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.queued) { return }
@@ -172,7 +173,6 @@ struct StreamStore: ~Copyable {
         return channel
     }
 
-    /// The stream has data that waits for its turn, or for a window.
     mutating func wait(_ channel: UnsafeMutablePointer<StreamChannel>) {
         if channel.pointee.flags.contains(.waiting) { return }
         let carrier = channel.pointee.carrier
@@ -196,7 +196,7 @@ struct StreamStore: ~Copyable {
         if let next { next.pointee.previousWaiting = previous } else { carrier.pointee.lastWaiting = previous }
     }
 
-    /// The connection has something to send.
+    /// Marks the connection as having output to flush at the end of the turn.
     @inline(__always)
     mutating func markDirty(_ carrier: UnsafeMutablePointer<Carrier>) {
         if carrier.pointee.isDirty { return }
@@ -213,7 +213,6 @@ struct StreamStore: ~Copyable {
         return carrier
     }
 
-    /// For a connection that is freed.
     mutating func unlink(_ carrier: UnsafeMutablePointer<Carrier>) {
         guard carrier.pointee.isDirty else { return }
         if firstDirty == carrier {
@@ -225,14 +224,14 @@ struct StreamStore: ~Copyable {
         previous?.pointee.nextDirty = carrier.pointee.nextDirty
     }
 
-    /// The worker is to close the connection.
+    /// Marks the connection as finished and queues the completion that makes the worker close it.
     mutating func finish(_ carrier: UnsafeMutablePointer<Carrier>) {
         if carrier.pointee.phase == .over { return }
         carrier.pointee.phase = .over
         news.append(carrier.pointee.slot)
     }
 
-    /// The worker is to hear that a backend takes streams.
+    /// Queues the `connected` completion for a backend connection whose first SETTINGS frame has arrived.
     mutating func tell(of carrier: UnsafeMutablePointer<Carrier>) { news.append(carrier.pointee.slot) }
 
     mutating func popNews() -> Slot? { news.popLast() }

@@ -1,8 +1,9 @@
-/// Clients that have begun a TLS handshake and wait for the answer, first come, first served.
+/// A FIFO queue of clients whose ClientHello is waiting to be processed.
 ///
-/// An answer, with its signature, takes the processor as long as some fifty requests. So that a rush of new clients, as after
-/// a failover, does not hold up those that are being served, each turn of a worker ends with one answer, and with one more
-/// for every `completionsPerAnswer` other things that were done in it: under full load both sides get their share.
+/// A handshake, with its signature, costs as much CPU time as about fifty requests. So that a rush of new clients, for
+/// example after a failover, does not starve established connections, a worker processes one handshake at the end of
+/// each turn, plus one for every `completionsPerHandshake` other completions in that turn. Under full load both kinds
+/// of work get a share.
 package struct GreetingQueue {
     package static let completionsPerAnswer = 64
 
@@ -20,13 +21,14 @@ package struct GreetingQueue {
         answers = 0
     }
 
-    /// Something else was done in this turn.
+    /// Counts one completion in this turn, which adds to the turn's handshake budget.
     @inline(__always)
     package mutating func noteCompletion() { completions += 1 }
 
     package mutating func append(_ slot: Slot) { slots.append(slot) }
 
-    /// Whose turn it is; nil when nobody waits, or this turn has had its share.
+    /// Returns the next client whose handshake may start, or nil if the queue is empty or this turn's budget is used
+    /// up.
     package mutating func next() -> Slot? {
         guard !isEmpty, answers <= completions / Self.completionsPerAnswer else { return nil }
         answers += 1

@@ -2,18 +2,18 @@ import Posix
 import Synchronization
 import TLS
 
-/// What became of a worker's handshakes: only its thread writes, any thread reads.
+/// The TLS handshake counters of one worker. Only that worker's thread writes them, and any thread may read them.
 struct HandshakeCounters: ~Copyable {
     let full = Atomic<UInt64>(0)
     let resumed = Atomic<UInt64>(0)
-    /// The same with backends, and those that failed.
+    /// The number of full handshakes with backends. `backendResumed` and `backendFailed` count the other outcomes.
     let dialled = Atomic<UInt64>(0)
     let dialledResumed = Atomic<UInt64>(0)
     let dialledFailed = Atomic<UInt64>(0)
     let failed = CaseCounters<HandshakeFault>()
 }
 
-/// Counts a worker's handshakes, and tells of failed ones at a bounded rate.
+/// Counts a worker's TLS handshakes and logs the failed ones, with rate limiting.
 struct HandshakeReport {
     private let counters: UnsafeMutablePointer<WorkerCounters>
     private var clients = LogPace()
@@ -29,7 +29,8 @@ struct HandshakeReport {
         }
     }
 
-    /// `explanation` is asked for only when it is told.
+    /// Counts and logs a failed handshake with a client. `explanation` is evaluated only if the rate limit lets the
+    /// message through.
     mutating func note(
         _ fault: HandshakeFault, from peer: SocketAddress, _ explanation: @autoclosure () -> String? = nil
     ) {
@@ -46,7 +47,7 @@ struct HandshakeReport {
         }
     }
 
-    /// A backend of an upstream was refused, or refused this node.
+    /// Counts and logs a failed handshake with a backend, whichever side rejected the other.
     mutating func note(_ fault: ServerFault, of backend: SocketAddress, upstream: String) {
         counters.pointee.handshakes.dialledFailed.increase()
         guard let others = backends.next(at: .now()) else { return }

@@ -1,24 +1,25 @@
 import Posix
 import TLS
 
-/// What the transport knows of one secured connection.
+/// The state that `TLSLayer` keeps for one TLS connection.
 struct SecureChannel {
     enum State {
-        /// Nothing has come yet: of a client nothing is set up, a server was not greeted.
+        /// The handshake has not started: no ClientHello has been processed from a client or sent to a backend.
         case silent
         case handshake
         case open
-        /// The peer has said that nothing more comes.
+        /// The peer has sent close_notify.
         case ended
-        /// Nothing can be read any more.
+        /// TLS or the underlying connection has failed or ended, so nothing more can be read.
         case broken
     }
 
-    /// Kept alive until the channel is freed: OpenSSL calls back into it, or its identity is what a pool goes by.
+    /// The gateway's role in the handshake, with its TLS configuration. The configuration is retained until the channel
+    /// is freed, because OpenSSL calls back into it or the connection pool compares its identity.
     enum Role {
-        /// The peer is a client.
+        /// The gateway is the TLS server, and the peer is a client.
         case serves(Unmanaged<TLSServer>)
-        /// The peer is a backend.
+        /// The gateway is the TLS client, and the peer is a backend.
         case dials(Unmanaged<TLSClient>)
     }
 
@@ -26,26 +27,26 @@ struct SecureChannel {
     let peer: SocketAddress
     var link: TLSLink?
     var state = State.silent
-    /// Plain text that waits to be received.
+    /// Decrypted bytes that the next receive delivers first.
     var unread = HeldBytes.none
-    /// What goes to a backend before the handshake; of a client, its greeting until it is answered.
+    /// For a backend, the cleartext bytes to send before the handshake. For a client, its ClientHello while it waits in
+    /// the handshake queue.
     var preamble = HeldBytes.none
-    /// The subject of the client's certificate, as it is passed on.
+    /// The subject of the client's certificate, in the form that is forwarded to backends.
     var subject = HeldBytes.none
-    /// Of the receive that is wanted.
+    /// The size limit of the worker's pending receive.
     var receiveLimit = 0
     var wantsReceive = false
-    /// This side has said that nothing more comes.
     var hasSaidEnd = false
-    /// The receive is to wait for bytes that were not seen yet.
+    /// True if the pending receive completes only when new bytes arrive, not for bytes that the worker put back.
     var wantsMore = false
-    /// Linked in the list of those that can go on without an event.
+    /// True while the slot is in the list of channels that can make progress without an I/O event.
     var isQueued = false
-    /// The peer's bytes ended, and it had not said that they would.
+    /// True if the connection ended without a close_notify from the peer.
     var isCutOff = false
-    /// Bytes of the wire that were sent.
+    /// The total number of bytes handed to the engine, including the handshake and any preamble.
     var sentWire: UInt64 = 0
-    /// Why a backend was refused, or refused this node.
+    /// The reason why TLS with a backend failed, whichever side rejected the other.
     var fault: ServerFault?
 
     init(serving server: TLSServer, peer: SocketAddress) {
@@ -53,7 +54,7 @@ struct SecureChannel {
         self.peer = peer
     }
 
-    /// `link` is nil when memory is short.
+    /// Creates the channel for a backend connection. `link` is nil if OpenSSL could not allocate it.
     init(dialling client: TLSClient, peer: SocketAddress, link: TLSLink?) {
         role = .dials(.passRetained(client))
         self.peer = peer
@@ -67,10 +68,9 @@ struct SecureChannel {
         }
     }
 
-    /// A client has greeted and hands are not shaken yet.
     var isClientUnfinished: Bool { !isDialled && (state == .handshake || state == .silent && !preamble.isEmpty) }
 
-    /// Lets go of what TLS needs.
+    /// Frees the OpenSSL connection and releases the retained TLS configuration.
     func free() {
         link?.free()
         switch role {

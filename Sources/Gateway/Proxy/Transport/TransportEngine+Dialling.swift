@@ -2,10 +2,11 @@ import Glibc
 import Posix
 import TLS
 
-/// Secured connections that this side opens.
+/// TLS connections to backends, where the gateway is the TLS client.
 extension TransportEngine where Base: ~Copyable {
-    /// Secures a connection that was just begun, once `preamble` was sent in the clear. `connected` then comes when hands
-    /// are shaken, and `connectFailed` when that fails, with why in `serverFault`.
+    /// Sets up TLS on a backend connection whose connect has just started. `preamble` is sent in cleartext before the
+    /// handshake. `connected` is reported after the handshake. If the handshake fails, `connectFailed` is reported and
+    /// `backendTLSError` gives the reason.
     mutating func secure(
         _ slot: Slot, dialling client: TLSClient, at address: SocketAddress, after preamble: UnsafeRawBufferPointer,
         resuming session: TLSClientSession?, offering protocols: ApplicationProtocol.Offer = .none
@@ -17,7 +18,7 @@ extension TransportEngine where Base: ~Copyable {
         insert(channel, slot)
     }
 
-    /// TCP is there, and the client speaks first.
+    /// Sends the preamble and the ClientHello once the TCP connection is established.
     mutating func greet(_ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>) -> Completion? {
         guard let link = channel.pointee.link else { return .connectFailed(slot, code: ENOMEM) }
         channel.pointee.state = .handshake
@@ -41,14 +42,14 @@ extension TransportEngine where Base: ~Copyable {
         }
     }
 
-    /// Carries a handshake on with bytes that came, which were offered to the wire.
+    /// Advances a backend handshake with the received bytes that were just offered to `wire`.
     mutating func continueDialling(_ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>) -> Completion? {
         guard channel.pointee.state == .handshake, let link = channel.pointee.link else { return nil }
         let progress = link.shakeHands()
         switch progress {
         case .failed:
             let fault = link.serverFault
-            // An alert says why.
+            // Send the pending alert, which tells the backend why the handshake failed.
             if !wire.output.isEmpty { _ = sendControl(slot, channel) }
             return giveUp(fault, slot, channel)
         case .waits, .done:
@@ -65,7 +66,8 @@ extension TransportEngine where Base: ~Copyable {
         }
     }
 
-    /// Bytes behind the handshake wait for the first receive.
+    /// Decrypts any application data that arrived together with the end of the handshake and buffers it for the first
+    /// receive.
     private mutating func keepEarly(_ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>, _ link: TLSLink) {
         let count = readPlain(channel, link)
         if count > 0 {
@@ -75,7 +77,7 @@ extension TransportEngine where Base: ~Copyable {
         if !wire.output.isEmpty, !sendControl(slot, channel) { channel.pointee.state = .broken }
     }
 
-    /// The backend ended a handshake.
+    /// Records why the handshake with a backend failed and returns the `connectFailed` completion.
     mutating func giveUp(
         _ fault: ServerFault, _ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>
     ) -> Completion? {
@@ -85,16 +87,16 @@ extension TransportEngine where Base: ~Copyable {
         return .connectFailed(slot, code: EPROTO)
     }
 
-    /// Whether the connection is secured, and hands are still being shaken.
     func isShakingHands(_ slot: Slot) -> Bool { secured(slot)?.pointee.state == .handshake }
 
-    /// Why a backend was refused, or refused this node; nil where TLS is not the reason.
+    /// Returns the reason why TLS with a backend failed, or nil if TLS did not cause the failure.
     func serverFault(_ slot: Slot) -> ServerFault? { secured(slot)?.pointee.fault }
 
-    /// Whether what came is perhaps not all, because its end could have been anyone's (RFC 9112, section 9.8).
+    /// Returns whether the connection ended without close_notify, so that an attacker may have truncated the data (RFC
+    /// 9112 section 9.8).
     func isCutOff(_ slot: Slot) -> Bool { secured(slot)?.pointee.isCutOff ?? false }
 
-    /// What a later connection to the same backend can resume; nil where there is nothing yet.
+    /// Returns a session that a later connection to the same backend can resume, or nil if there is none yet.
     func takeSession(_ slot: Slot) -> TLSClientSession? {
         guard let channel = secured(slot) else { return nil }
         switch channel.pointee.state {
@@ -103,7 +105,8 @@ extension TransportEngine where Base: ~Copyable {
         }
     }
 
-    /// How many bytes went to the wire for the first `plain` bytes, which are all that were sent so far.
+    /// Returns the total number of bytes sent on the socket, given that `plaintextBytes` is the total that the worker
+    /// has sent. The two differ only with TLS.
     @inline(__always)
     func wireBytes(_ slot: Slot, of plain: UInt64) -> UInt64 { secured(slot)?.pointee.sentWire ?? plain }
 }

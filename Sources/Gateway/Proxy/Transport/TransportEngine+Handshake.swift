@@ -6,7 +6,7 @@ extension TransportEngine where Base: ~Copyable {
         case done, waits, failed
     }
 
-    /// A client's first bytes have come.
+    /// Buffers a client's first bytes and queues its handshake for the end of a turn.
     mutating func keepGreeting(
         _ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>, _ bytes: UnsafeRawBufferPointer
     ) {
@@ -14,10 +14,10 @@ extension TransportEngine where Base: ~Copyable {
         greetings.append(slot)
     }
 
-    /// Begins the handshakes that this turn has time for.
+    /// Starts as many queued client handshakes as this turn's budget allows.
     mutating func answerGreeting() -> Completion? {
         while let slot = greetings.next() {
-            // It may have gone meanwhile, and another one have come.
+            // The client may have disconnected while it was queued, and its slot may have been reused.
             guard let channel = channels[Int(slot.index)], channel.pointee.state == .silent,
                 !channel.pointee.preamble.isEmpty
             else { continue }
@@ -29,8 +29,8 @@ extension TransportEngine where Base: ~Copyable {
         return nil
     }
 
-    /// Carries a handshake on with bytes that came. A failed one ends like a connection whose client has gone: what is
-    /// still to be said, an alert mostly, is on its way.
+    /// Advances a client's handshake with received bytes. A failed handshake looks like a client EOF to the worker, and
+    /// any pending output, usually an alert, has already been sent.
     mutating func shakeHands(
         _ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>, _ bytes: UnsafeRawBufferPointer
     ) -> Step {
@@ -51,7 +51,8 @@ extension TransportEngine where Base: ~Copyable {
             guard isSent else { return refuse(.aborted, slot, channel) }
             guard case .done = progress else { return .waits }
             if case .serves(let server) = channel.pointee.role, server.takeUnretainedValue().showedChallenge(to: link) {
-                // Anyone gets this far, so nothing may follow (RFC 8737, section 3).
+                // An ACME tls-alpn-01 handshake is open to anyone, so no application data may follow it (RFC 8737
+                // section 3).
                 channel.pointee.state = .broken
                 channel.pointee.wantsReceive = false
                 return .failed
@@ -63,7 +64,8 @@ extension TransportEngine where Base: ~Copyable {
         }
     }
 
-    /// What the first byte tells: a handshake record's type is 22 (RFC 8446, section 5.1), and no method begins with it.
+    /// Detects input that is not TLS from its first byte. A handshake record has type 22 (RFC 8446 section 5.1),
+    /// whereas an HTTP method starts with an uppercase letter.
     private static func obviousFault(_ bytes: UnsafeRawBufferPointer) -> HandshakeFault? {
         guard let first = bytes.first, first != 22 else { return nil }
         return UInt8(ascii: "A")...UInt8(ascii: "Z") ~= first ? .plainHTTP : .malformed
@@ -103,16 +105,17 @@ extension TransportEngine where Base: ~Copyable {
         }
     }
 
-    /// The subject of the client's verified certificate, empty without one.
+    /// Returns the subject of the client's verified certificate, or an empty buffer if there is none.
     func subject(_ slot: Slot) -> UnsafeRawBufferPointer {
         guard let channel = secured(slot) else { return UnsafeRawBufferPointer(start: nil, count: 0) }
         return channel.pointee.subject.bytes
     }
 
-    /// What the handshake has agreed on.
+    /// Returns the protocol that ALPN negotiated, if any.
     func applicationProtocol(_ slot: Slot) -> ApplicationProtocol? { secured(slot)?.pointee.link?.applicationProtocol }
 
-    /// Says that nothing more comes, where that can still be said.
+    /// Sends a close_notify alert if the connection is established, none was sent yet, and the engine can take more
+    /// output.
     private mutating func sayEnd(_ slot: Slot) {
         guard let channel = secured(slot), channel.pointee.state == .open || channel.pointee.state == .ended,
             !channel.pointee.hasSaidEnd, let link = channel.pointee.link, base.hasRoomToSend(slot)
@@ -129,7 +132,7 @@ extension TransportEngine where Base: ~Copyable {
         channel.pointee.state = .broken
     }
 
-    // Ends.
+    // MARK: Closing
 
     mutating func finishSending(_ slot: Slot) {
         noteUnfinished(slot)

@@ -1,7 +1,7 @@
 import Posix
 import VirtualIP
 
-/// What is the same for plain and secured connections.
+/// The engine operations that are passed to the underlying engine with little or no TLS handling.
 extension TransportEngine where Base: ~Copyable {
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
         try base.accept(on: listener, descriptor: descriptor)
@@ -18,7 +18,7 @@ extension TransportEngine where Base: ~Copyable {
         try base.connect(slot, to: address)
     }
 
-    /// False for secured connections too: their bytes have to be looked at.
+    /// Starts a splice, or returns false if either connection uses TLS, whose data must pass through user space.
     @inline(__always)
     mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool {
         guard secured(source) == nil, secured(target) == nil else { return false }
@@ -42,7 +42,7 @@ extension TransportEngine where Base: ~Copyable {
         return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
     }
 
-    /// Of plain connections only.
+    /// Detaches the socket from the engine. This is valid only for connections without TLS.
     mutating func detach(_ slot: Slot) { base.detach(slot) }
     mutating func takeDetached(_ slot: Slot) -> DetachedSocket { base.takeDetached(slot) }
 

@@ -2,36 +2,35 @@ import Glibc
 import Posix
 import TLS
 
-/// What a worker moves bytes with: an engine, with TLS on those connections that have it.
+/// The layer of a worker's I/O stack that adds TLS on top of an engine, for the connections that use it.
 ///
-/// Towards the worker both kinds are alike. A plain connection costs one look at a table a call, and none as long as no
-/// connection is secured. Ciphertext is decrypted from where the engine received it into one buffer of the thread, and
-/// encrypted into another; a secured connection at rest holds only what OpenSSL keeps of it.
+/// To the worker, plain and TLS connections look the same. A plain connection costs one table lookup per call, and none
+/// while there are no TLS connections. Ciphertext is decrypted directly from the engine's receive buffer into one
+/// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds only OpenSSL's own state.
 struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
-    /// Ciphertext that is asked for at once.
+    /// The most ciphertext that is requested from the engine in one receive.
     private static var wireLimit: Int { Scratch.capacity - (32 << 10) }
-    /// Plain text of one receive: of as much ciphertext as an engine brings, which can be a buffer more than was asked for
-    /// behind what it held, of a record that OpenSSL has begun, and what was unread.
+    /// The most plaintext that one receive can yield. It covers the engine's ciphertext, which may exceed the request
+    /// by one buffer on top of what the engine held, a partial record inside OpenSSL, and bytes that were put back.
     private static var plainCapacity: Int { Scratch.capacity + (96 << 10) }
     private static var plainTotal: Int { Scratch.headroom + plainCapacity + Scratch.tailroom }
-    /// Ciphertext of as much plain text as can be sent at once, also behind the longest head: a record of 16 KB grows by less
-    /// than 64 bytes.
+    /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
+    /// record grows by less than 64 bytes.
     private static var wireCapacity: Int {
         let sent = plainTotal + HeadLimits.maximumBytes
         return sent + sent / 256 + (4 << 10)
     }
 
     var base: Base
-    /// By slot; nil for a plain one.
+    /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
     let channels: UnsafeMutablePointer<UnsafeMutablePointer<SecureChannel>?>
     private let capacity: Int
-    /// How many are secured.
     var count = 0
     let wire: TLSWire
     var pool: BufferPool
-    /// Where plain text is put: behind the headroom.
+    /// The buffer that receives decrypted data. The data starts after `Scratch.headroom`.
     let plain: UnsafeMutableRawPointer
-    /// Secured slots that can go on without an event.
+    /// The TLS slots that can complete a receive without an I/O event.
     private var ready: [Slot] = []
     var greetings = GreetingQueue()
     var handshakes: HandshakeReport
@@ -45,7 +44,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         }
         base = try Base(capacity: capacity, clients: clients, wake: wake, memory: memory)
         self.wire = wire
-        // calloc leaves large zeroed memory untouched, so slots that are never used cost none.
+        // `calloc` does not touch large zeroed allocations, so slots that are never used cost no physical memory.
         channels = calloc(capacity, MemoryLayout<UnsafeMutablePointer<SecureChannel>?>.stride)!
             .bindMemory(to: UnsafeMutablePointer<SecureChannel>?.self, capacity: capacity)
         self.capacity = capacity
@@ -68,13 +67,13 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         plain.deallocate()
     }
 
-    /// The secured channel of a slot, nil for a plain one.
+    /// Returns the slot's TLS channel, or nil for a plain connection.
     @inline(__always)
     func secured(_ slot: Slot) -> UnsafeMutablePointer<SecureChannel>? {
         count == 0 ? nil : channels[Int(slot.index)]
     }
 
-    /// Secures a connection that was just adopted, before anything else is asked of it.
+    /// Sets up TLS on a client connection that was just adopted. Call this before any other operation on the slot.
     mutating func secure(_ slot: Slot, with server: TLSServer, peer: SocketAddress) {
         insert(SecureChannel(serving: server, peer: peer), slot)
     }
@@ -119,7 +118,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         return greetings.isEmpty ? nil : answerGreeting()
     }
 
-    /// What a secured slot can complete by itself.
+    /// Returns the next completion that a TLS slot can produce without I/O: buffered plaintext, an EOF or an error.
     private mutating func nextReady() -> Completion? {
         while let slot = ready.popLast() {
             guard let channel = channels[Int(slot.index)] else { continue }
@@ -143,7 +142,8 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         return nil
     }
 
-    /// What an engine's completion means to the worker; nil when it means nothing yet.
+    /// Applies TLS to a completion from the engine. Returns the completion to pass on to the worker, or nil if there is
+    /// none yet.
     private mutating func translate(_ completion: Completion) -> Completion? {
         switch completion {
         case .received(let slot, let bytes):
@@ -161,7 +161,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
             return completion
         case .reset(let slot):
             guard let channel = channels[Int(slot.index)] else { return completion }
-            // A backend's last words are read first, and then the loss.
+            // Keep a backend's channel readable, so that data sent before the reset is delivered before the failure.
             if !channel.pointee.isDialled { endReceiving(channel) }
             return completion
         case .connected(let slot):
@@ -182,7 +182,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         channel.pointee.state = .broken
     }
 
-    // Receiving.
+    // MARK: Receiving
 
     @inline(__always)
     mutating func receive(_ slot: Slot, limit: Int) {
@@ -240,7 +240,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         return deliver(slot, channel, readPlain(channel, link))
     }
 
-    /// Decrypts what was offered to the wire; the number of bytes that there are now.
+    /// Decrypts the bytes that were offered to `wire` into `plaintextBuffer` and returns the plaintext length.
     mutating func readPlain(_ channel: UnsafeMutablePointer<SecureChannel>, _ link: TLSLink) -> Int {
         let data = plain + Scratch.headroom
         var total = 0
@@ -260,7 +260,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
                 break reading
             }
         }
-        // Nothing that was received may be lost unnoticed.
+        // Leftover ciphertext would be lost silently, so treat it as a failure of the connection.
         if channel.pointee.state == .open, !wire.isRead { channel.pointee.state = .broken }
         return total
     }
@@ -268,7 +268,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func deliver(
         _ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>, _ total: Int
     ) -> Completion? {
-        // Alerts, and answers to a change of keys.
+        // Reading can produce output, such as alerts or a response to a KeyUpdate.
         if !wire.output.isEmpty, !sendControl(slot, channel) { channel.pointee.state = .broken }
         if total > 0 {
             channel.pointee.wantsReceive = false
@@ -300,7 +300,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         if !bytes.isEmpty { channel.pointee.unread = pool.hold(copyOf: bytes) }
     }
 
-    // Sending.
+    // MARK: Sending
 
     @inline(__always)
     mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
@@ -313,12 +313,12 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
     ) -> SendOutcome {
         switch channel.pointee.state {
         case .open, .ended: break
-        // Whoever has not shaken hands can not be told anything.
+        // Application data cannot be sent before the handshake is complete, so discard it.
         case .silent, .handshake: return .done
         case .broken: return .failed(code: EPROTO)
         }
         wire.clear()
-        // A peer that asks for control messages and does not read them has used up the room for answers.
+        // A peer that provokes TLS control messages without reading them may have used up the engine's send buffer.
         guard !channel.pointee.hasSaidEnd, base.hasRoomToSend(slot), let link = channel.pointee.link, link.write(bytes)
         else {
             return .failed(code: EPROTO)
@@ -327,7 +327,8 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
         return base.send(slot, wire.output)
     }
 
-    /// Sends what OpenSSL says of its own accord; false when the peer reads none of it.
+    /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
+    /// send fails or the peer has not read the earlier output.
     mutating func sendControl(_ slot: Slot, _ channel: UnsafeMutablePointer<SecureChannel>) -> Bool {
         base.settle(slot)
         guard base.unsentBytes(slot) == 0 else { return false }

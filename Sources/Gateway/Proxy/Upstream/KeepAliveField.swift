@@ -1,9 +1,10 @@
 import Posix
 
-/// What a backend says of connections that nobody uses: `Keep-Alive: timeout=5, max=100`.
+/// Parses a backend's Keep-Alive header field, such as `Keep-Alive: timeout=5, max=100`.
 enum KeepAliveField {
-    /// For which its connections can be kept, nil where it says nothing. A request that meets the backend's end of the
-    /// connection may be lost, so it is a second less than announced, or half of it.
+    /// Returns how long the connection may stay idle, or nil if the backend announces no timeout. A request that races
+    /// with the backend's close may be lost, so the announced time is reduced by one second, or by half if that is
+    /// less.
     static func time(
         _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int
     ) -> Nanoseconds? {

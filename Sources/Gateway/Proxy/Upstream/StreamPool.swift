@@ -1,21 +1,22 @@
 import Posix
 
-/// One worker's connections of HTTP/2 by backend, and the streams that wait for one.
+/// One worker's HTTP/2 connections to each backend, and the streams that are queued until a connection is ready.
 struct StreamPool {
     private struct Place {
-        /// Those that can take streams. The first ones are filled first, so that others reach their idle timeout.
+        /// The connections that accept new streams. Earlier ones are filled first, so that surplus ones reach their
+        /// idle timeout.
         var connections: [Slot] = []
-        /// One is being made.
+        /// The connection that is currently being opened, or `.none`.
         var dialled = Slot.none
-        /// Streams that wait for it, linked through their connections.
+        /// The head of the queue of streams that wait for a connection, linked through their `BackendConnection`s.
         var first = Slot.none
         var last = Slot.none
         var waiting = 0
-        /// Until then a backend is asked for HTTP/1.1 that was free to choose, and chose that.
+        /// HTTP/2 is not offered to this backend until this time, because it chose HTTP/1.1 through ALPN.
         var speaksHTTP1Until = Instant.zero
     }
 
-    /// By `BackendSlot.runtimeID`.
+    /// The state of each backend, indexed by `BackendSlot.runtimeID`.
     private var places: [Place] = []
     private static let choiceTime = Nanoseconds.seconds(600)
 
@@ -23,7 +24,7 @@ struct StreamPool {
         if bound > places.count { places += Array(repeating: Place(), count: bound - places.count) }
     }
 
-    /// Whether a backend that may choose is offered HTTP/2.
+    /// Whether to offer HTTP/2 through ALPN to a backend whose HTTP version is `auto`.
     @inline(__always)
     func offersHTTP2(_ backend: UInt32, at now: Instant) -> Bool { places[Int(backend)].speaksHTTP1Until <= now }
 
@@ -31,7 +32,7 @@ struct StreamPool {
         places[Int(backend)].speaksHTTP1Until = now + StreamPool.choiceTime
     }
 
-    /// Of those that can take streams, in the order in which they are filled; nil behind the last one.
+    /// Returns the backend's connection at `index`, in the order in which they are filled, or nil past the last one.
     @inline(__always)
     func connection(_ index: Int, to backend: UInt32) -> Slot? {
         let count = places[Int(backend)].connections.count
@@ -42,19 +43,20 @@ struct StreamPool {
 
     mutating func dial(_ slot: Slot, to backend: UInt32) { places[Int(backend)].dialled = slot }
 
-    /// It can take streams.
+    /// Registers an established connection as available for new streams.
     mutating func add(_ slot: Slot, to backend: UInt32) {
         remove(slot, of: backend)
         places[Int(backend)].connections.append(slot)
     }
 
-    /// It takes no more streams.
+    /// Stops assigning new streams to the connection.
     mutating func remove(_ slot: Slot, of backend: UInt32) {
         if places[Int(backend)].dialled == slot { places[Int(backend)].dialled = .none }
         places[Int(backend)].connections.removeAll { $0 == slot }
     }
 
-    /// Takes out a connection that leads to no backend of the present table.
+    /// Removes and returns one connection whose backend is no longer in the current routing table, or nil if there is
+    /// none.
     mutating func takeForeign(
         from slab: borrowing Slab<UpstreamConnection, Slot>, unlike pool: borrowing UpstreamPool
     ) -> Slot? {
@@ -67,7 +69,7 @@ struct StreamPool {
         return nil
     }
 
-    // Streams that wait.
+    // MARK: - Queued streams
 
     mutating func wait(_ slot: Slot, in slab: borrowing Slab<UpstreamConnection, Slot>) {
         let stream = slab[slot]
@@ -85,10 +87,8 @@ struct StreamPool {
         places[index].waiting += 1
     }
 
-    /// How many wait for a connection to the backend.
     func waiting(_ backend: UInt32) -> Int { places[Int(backend)].waiting }
 
-    /// Calls the one that has waited longest; nil when nobody waits.
     mutating func callNext(_ backend: UInt32, in slab: borrowing Slab<UpstreamConnection, Slot>) -> Slot? {
         let first = places[Int(backend)].first
         if first == .none { return nil }

@@ -1,91 +1,92 @@
 import Posix
 
-/// A connection to a backend: being opened, serving one request, or idle in the pool.
+/// A worker's state for one connection or HTTP/2 stream to a backend.
 struct UpstreamConnection {
     enum State {
         case connecting, serving, idle
-        /// Not in the pool yet: the backend may still be sending.
+        /// The exchange has ended, but the connection is not pooled yet because the backend may still be sending.
         case resting
-        /// Of a request that another connection serves, until one of both brings the answer.
+        /// The connection belongs to a hedged attempt, which races with the request's primary connection until one of
+        /// them responds.
         case connectingSecond, racing
-        /// Speaks HTTP/2: requests have streams on it, which have places of their own.
+        /// The connection speaks HTTP/2. Requests use streams on it, each of which has a slot of its own.
         case carrying
-        /// Has a copy of a request, and serves nobody.
+        /// The connection carries a mirrored copy of a request, and its response is discarded.
         case mirroring
-        /// Asks whether a request may be served, which waits for the answer.
+        /// The connection carries a forward-auth subrequest, for which the client's request is suspended.
         case asking
-        /// Leads to another node, which is to bring an answer for the cache.
+        /// The connection leads to another node, from which a response is being fetched for the cache.
         case nodeFetch
-        /// Closed; the slot waits for the engine to let go of it.
+        /// The connection is closed, but the engine has not released its slot yet.
         case closed
     }
 
-    /// What the connection's deadline is for.
+    /// The kind of timeout that is currently armed on a backend connection.
     enum Timer {
         case none, connect, tryHead, responseHead, responseBody, splice, rest, idle, silence
     }
 
     let address: SocketAddress
-    /// `BackendSlot.runtimeID`.
+    /// The backend's `BackendSlot.runtimeID`, which is stable across routing tables.
     let backendID: UInt32
-    /// Of the `TLSClient` that secures it; nil: it is plain.
+    /// An unretained pointer to the connection's `TLSClient`, or nil for plaintext.
     let security: UnsafeMutableRawPointer?
-    /// What it gave to be resumed is with the pool.
     var hasGivenSession = false
     var state = State.connecting
     var timer = Timer.none
-    /// Came out of the pool for its present exchange, so it may have died unnoticed.
+    /// Whether the connection came from the idle pool for its current exchange, and so may have died unnoticed.
     var isReused = false
-    /// A send failed. What the backend said before may still be read.
+    /// Whether a send has failed. Data that the backend sent before the failure can still be read.
     var isSendBroken = false
-    /// The present exchange has seen a byte of its response.
+    /// Whether any byte of a response has arrived in the current exchange.
     var hasReplied = false
-    /// Which it serves or is to serve.
+    /// The request that the connection serves or is being opened for.
     var request = RequestSlot.none
     var body = BodyDecoder(.none)
     var parse = ParseProgress()
-    /// Of the request's pause, see `PausedRequest`, where it asks on behalf of one.
+    /// For a forward-auth subrequest, the `SuspendedRequest.suspensionID` of the request that waits for it.
     var question: UInt64 = 0
-    /// Retained.
+    /// The peer fetch in progress on this connection, which holds a retained reference to it.
     var nodeFetch: Unmanaged<NodeFetch>?
-    /// What there is of a head that is longer than an engine holds. Of a mirror or a question, the request until it can be sent.
+    /// The part received so far of a response head that is too long for the engine to buffer. For a subrequest, this
+    /// holds the request until the connection is established.
     var longHead = HeldBytes.none
-    /// A response head, the first or one after an interim one, comes next.
+    /// Whether the next input is a response head, either the first or one that follows an interim response.
     var awaitsHead = true
-    /// Bytes handed to the kernel since the connection was opened, and before the present exchange.
+    /// The number of bytes sent since the connection was opened. `sentBytesBefore` is its value at the start of the
+    /// current exchange.
     var sentBytes: UInt64 = 0
     var sentBytesBefore: UInt64 = 0
-    /// What that is on the wire.
+    /// The number of bytes sent on the wire, including TLS overhead, before the current exchange.
     var wireBytesBefore: UInt64 = 0
-    /// Body bytes that the splice under way has to move, and had to when its deadline was set.
+    /// The number of body bytes that the current splice was started with. `unsplicedAtCheck` is how many remained when
+    /// its timer was armed.
     var spliced: UInt64 = 0
     var unsplicedAtCheck: UInt64 = 0
-    /// The last response had no body, whatever its head says.
+    /// Whether the last response had no body by definition (HEAD, 204 or 304), whatever its header fields say.
     var isBodiless = false
-    /// For which the backend lets the connection be idle, as far as it has said so, and for which it is kept.
+    /// The idle timeout derived from the backend's Keep-Alive field, if it sent one. `keepAlive` is the timeout
+    /// actually applied.
     var announcedKeepAlive = Nanoseconds(.max)
     var keepAlive = Nanoseconds.zero
-    /// When the last exchange ended.
     var idleSince = Instant.zero
-    /// Neighbours in the list of idle connections, or of streams that wait for one.
+    /// An intrusive link in the list of idle connections, or in the queue of streams that wait for an HTTP/2
+    /// connection.
     var newer = Slot.none
     var older = Slot.none
 
-    /// It has a request on a connection of HTTP/2: `carrier`, which is none as long as it waits for one.
+    /// Whether this is an HTTP/2 stream. If so, `parent` is its connection, or `.none` while it waits for one.
     let isStream: Bool
     var carrier = Slot.none
-    /// It is in the line of those that wait.
+    /// Whether this stream is queued until an HTTP/2 connection is ready.
     var isQueued = false
 
-    // Of a connection that carries streams.
+    // The following fields apply only to HTTP/2 connections.
 
-    /// Open ones.
     var streams = 0
-    /// The backend was free to choose HTTP/1.1.
+    /// Whether ALPN also offers HTTP/1.1, so that the backend may decline HTTP/2.
     var isChoice = false
-    /// In which it had to be there.
     var connectTime = Nanoseconds.zero
-    /// The backend was asked whether it is still there.
     var isAsked = false
 
     init(to backend: BackendSlot, isStream: Bool = false) {
@@ -95,7 +96,7 @@ struct UpstreamConnection {
         self.isStream = isStream
     }
 
-    /// Carries streams to the backend to which `stream` leads.
+    /// Creates an HTTP/2 connection to the same backend as `stream`.
     init(carrying stream: UpstreamConnection) {
         address = stream.address
         backendID = stream.backendID
@@ -104,7 +105,7 @@ struct UpstreamConnection {
         state = .carrying
     }
 
-    /// It is about to bring the response to a request.
+    /// Resets the per-exchange state before a request is sent on the connection.
     @inline(__always)
     mutating func beginExchange(_ next: State) {
         state = next

@@ -1,20 +1,20 @@
 import Posix
 import TLS
 
-/// One worker's idle connections, by backend, the most recently used in front: it is the likeliest to be alive and
-/// warm, and those that are not needed reach their idle timeout.
+/// One worker's idle connections to each backend. The most recently used connection is reused first: it is the most
+/// likely to be alive and warm, and surplus ones reach their idle timeout.
 struct UpstreamPool: ~Copyable {
     private struct List {
         var newest = Slot.none
         var count = 0
-        /// The backend sends more than it announces.
+        /// Connections are not reused until this time, because the backend has sent data beyond the end of a response.
         var distrustedUntil = Instant.zero
-        /// Nil while the present routing table does not use the identifier.
+        /// The backend's address, or nil if the current routing table has no backend with this ID.
         var address: SocketAddress?
-        /// Of the `TLSClient` that secures connections; nil: they are plain.
+        /// An unretained pointer to the backend's `TLSClient`, or nil for plaintext.
         var security: UnsafeMutableRawPointer?
         var version = BackendVersion.http1
-        /// Connections may serve one client after another.
+        /// Whether a connection to this backend may serve different clients in turn.
         var isShared = true
 
         func leads(to address: SocketAddress, _ security: UnsafeMutableRawPointer?) -> Bool {
@@ -27,12 +27,11 @@ struct UpstreamPool: ~Copyable {
     }
 
     private var lists: UnsafeMutableBufferPointer<List>
-    /// What a backend gave last to be resumed, by its identifier.
+    /// The latest resumable TLS session of each backend, indexed by runtime ID.
     private var sessions: [TLSClientSession?] = []
     private let limit: Int
     static let distrustTime = Nanoseconds.seconds(600)
 
-    /// - Parameter limit: idle connections of one backend.
     init(limit: Int) {
         self.limit = limit
         lists = .allocate(capacity: 0)
@@ -40,8 +39,8 @@ struct UpstreamPool: ~Copyable {
 
     deinit { lists.deallocate() }
 
-    /// Adopts the backends of a routing table. Connections to backends that it does not name, or whose connections are
-    /// not shared, are no longer taken or put; the idle ones come back one by one through `takeForeign`.
+    /// Switches to the backends of a new routing table. Connections to backends that are gone or no longer allow reuse
+    /// are neither handed out nor pooled. The caller collects the idle ones with `takeObsolete`.
     mutating func adopt(_ table: borrowing RoutingTable) {
         let bound = max(table.runtimeIDBound, lists.count)
         let before = lists
@@ -57,7 +56,7 @@ struct UpstreamPool: ~Copyable {
                 lists[Int(backend.runtimeID)].address = backend.address
                 lists[Int(backend.runtimeID)].security = backend.security?.toOpaque()
                 lists[Int(backend.runtimeID)].version = backend.version
-                // A connection that was introduced is one client's, and is not kept.
+                // A connection that started with a PROXY header belongs to one client and cannot be reused.
                 lists[Int(backend.runtimeID)].isShared = upstream.introduces == nil
             }
         }
@@ -76,7 +75,8 @@ struct UpstreamPool: ~Copyable {
         before.deallocate()
     }
 
-    /// Takes an idle connection that leads to no backend of the present table.
+    /// Removes and returns one idle connection that the current routing table no longer allows, or nil if there is
+    /// none.
     mutating func takeForeign(from slab: borrowing Slab<UpstreamConnection, Slot>) -> Slot? {
         for list in lists where list.newest != .none {
             let slot = list.newest
@@ -87,26 +87,24 @@ struct UpstreamPool: ~Copyable {
         return nil
     }
 
-    /// Whether a connection that carries streams leads to a backend of the present table.
+    /// Whether an HTTP/2 connection leads to a backend that is in the current routing table and may still use HTTP/2.
     func carries(_ connection: UnsafeMutablePointer<UpstreamConnection>) -> Bool {
         let list = lists[Int(connection.pointee.backendID)]
         return list.leads(to: connection.pointee.address, connection.pointee.security) && list.version != .http1
     }
 
-    /// What a connection to the backend can resume; nil when there is nothing.
     func session(of connection: UpstreamConnection) -> TLSClientSession? {
         let index = Int(connection.backendID)
         return lists[index].leads(to: connection.address, connection.security) ? sessions[index] : nil
     }
 
-    /// Keeps what a backend gave, for the next connections to it.
     mutating func keep(_ session: TLSClientSession, of connection: UnsafeMutablePointer<UpstreamConnection>) {
         let index = Int(connection.pointee.backendID)
         guard lists[index].leads(to: connection.pointee.address, connection.pointee.security) else { return }
         sessions[index] = session
     }
 
-    /// Takes the most recently used connection of a backend, nil when none is idle.
+    /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
     mutating func take(
         _ backend: BackendSlot, from slab: borrowing Slab<UpstreamConnection, Slot>, at now: Instant
     ) -> Slot? {
@@ -119,7 +117,8 @@ struct UpstreamPool: ~Copyable {
         return slot
     }
 
-    /// From now on the backend's connections are not kept, for a while. False when that was so already.
+    /// Disables connection reuse for the connection's backend for `reusePenalty`. Returns false if it was already
+    /// disabled.
     mutating func distrust(_ connection: UnsafeMutablePointer<UpstreamConnection>, at now: Instant) -> Bool {
         let index = Int(connection.pointee.backendID)
         let isNews = lists[index].distrustedUntil <= now
@@ -127,7 +126,8 @@ struct UpstreamPool: ~Copyable {
         return isNews
     }
 
-    /// Puts a connection in front; false when the backend is gone or has as many idle ones as it may.
+    /// Adds an idle connection to the pool. Returns false if its backend is gone, does not allow reuse, or already has
+    /// the maximum of idle connections.
     mutating func put(_ slot: Slot, into slab: borrowing Slab<UpstreamConnection, Slot>, at now: Instant) -> Bool {
         let connection = slab[slot]
         let index = Int(connection.pointee.backendID)

@@ -1,6 +1,6 @@
 import Posix
 
-/// A routing table that a worker uses or used, with the number of its exchanges that still refer to it.
+/// A worker's reference to a current or former routing table, with the number of its requests that still use it.
 struct AdoptedTable {
     let table: Unmanaged<RoutingTable>
     let targets: UnsafeBufferPointer<UpstreamTable>
@@ -11,10 +11,10 @@ struct AdoptedTable {
     let owners: CacheOwners
     let generation: UInt64
     var users = 0
-    /// Its plans are its own.
+    /// Whether this is the peer cache worker's view of the table. If so, `plans` is a modified copy that this value
+    /// owns.
     private let isForNodes: Bool
 
-    /// - Parameter isForNodes: it is used for requests of other nodes.
     init(_ table: RoutingTable, isForNodes: Bool) {
         self.isForNodes = isForNodes
         self.table = .passRetained(table)
@@ -40,7 +40,7 @@ struct AdoptedTable {
     }
 }
 
-/// The tables of one worker: the present one, and older ones until their last exchange ends.
+/// The routing tables of one worker: the current one, and older ones until their last request ends.
 struct AdoptedTables: ~Copyable {
     private(set) var current: UnsafeMutablePointer<AdoptedTable>
     private var old: [UnsafeMutablePointer<AdoptedTable>] = []
@@ -70,7 +70,6 @@ struct AdoptedTables: ~Copyable {
         return true
     }
 
-    /// The generation of the oldest table still in use.
     var oldestGeneration: UInt64 { (old.first ?? current).pointee.generation }
 
     private mutating func sweep() {

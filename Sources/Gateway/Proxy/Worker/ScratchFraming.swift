@@ -1,15 +1,16 @@
 import Glibc
 
-/// Framing of decoded body bytes where they lie in scratch memory.
+/// Adds chunked framing to decoded body bytes without copying them out of the scratch buffer.
 enum ScratchFraming {
-    /// What framing adds to data at most: a size line, the end of the chunk and the end of the body.
+    /// The maximum number of bytes that framing adds: a chunk size line, the CRLF after the data, and the last chunk
+    /// with its final CRLF.
     static let maximumGrowth = ChunkFraming.maximumSizeBytes + 2 + 5
 
-    /// The data of `progress` as it goes on: as it is, or as one chunk, with the last chunk and the trailer fields when the
-    /// body is complete.
+    /// Returns the data of `progress` ready to send: unchanged, or as one chunk, followed by the last chunk and the
+    /// trailer fields if the body is complete.
     ///
-    /// The size line is written in front of `bytes` and the end behind the data: what lay there was consumed, or is
-    /// head- or tailroom.
+    /// The size line is written before the data and the terminator after it. The overwritten bytes are either already
+    /// consumed, or headroom or tailroom.
     static func frame(
         _ bytes: UnsafeMutableRawBufferPointer, _ progress: BodyProgress, isChunked: Bool
     ) -> UnsafeRawBufferPointer {
@@ -18,7 +19,8 @@ enum ScratchFraming {
         var end = base + progress.data.upperBound
         if isChunked {
             if !progress.trailer.isEmpty {
-                // First of all, as what goes in front of it may be longer than what lay there.
+                // Move the trailer section first, because the new framing before it may be longer than the original and
+                // would overwrite it.
                 let framing = ChunkFraming.lastChunk.utf8CodeUnitCount
                 let dataEnd = progress.data.isEmpty ? 0 : ChunkFraming.dataEnd.utf8CodeUnitCount
                 memmove(end + dataEnd + framing, base + progress.trailer.lowerBound, progress.trailer.count)

@@ -1,7 +1,7 @@
 import Posix
 
 extension Worker where E: ~Copyable {
-    /// Tells the exchange of a request what happened, and carries out what follows.
+    /// Feeds an event into the request's `Exchange` state machine, and performs the resulting actions.
     @inline(__always)
     mutating func report(_ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>) {
         assertInvariant(request.pointee.brokenInvariant == nil, "\(request.pointee.brokenInvariant ?? "") at \(event)")
@@ -9,8 +9,8 @@ extension Worker where E: ~Copyable {
         perform(actions, request)
     }
 
-    /// Carries out the actions that need no bytes at hand. Those that do (`forwardRequestBody`, `forwardInterim`,
-    /// `forwardResponse`, `forwardResponseBody`) are the business of whoever has the bytes.
+    /// Performs the exchange actions that need no message bytes. The caller that holds the bytes performs the others:
+    /// `forwardRequestBody`, `forwardInterim`, `forwardResponse` and `forwardResponseBody`.
     mutating func perform(_ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>) {
         if actions.isEmpty { return }
         if actions.contains(.keepUpstream) { keepUpstream(of: request) }
@@ -31,7 +31,7 @@ extension Worker where E: ~Copyable {
         if !actions.isDisjoint(with: .endings) { end(request, with: actions) }
     }
 
-    /// Ends the request, and goes on with the client's connection.
+    /// Ends the request, and then keeps the client connection alive, closes it or resets it.
     private mutating func end(_ request: UnsafeMutablePointer<Request>, with actions: ExchangeActions) {
         let (slot, client) = (request.pointee.client, clients[request.pointee.client])
         let next = client.pointee.session.next(after: actions, request.pointee.replyFraming)
@@ -45,7 +45,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A connection that ends before the response does. Tunnels have no other end.
+    /// Counts a response whose connection ends before the response is complete. Tunnels are excluded, since they always
+    /// end that way.
     private func countIfCutShort(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.table != nil, request.pointee.status >= 200,
             !request.pointee.isReplyEnded
@@ -54,7 +55,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Lets go of a request and of all that belongs to it. Its place is not used again before the next event.
+    /// Releases a request and everything that it holds. Its slot is not reused before the next engine completion.
     @inline(__always)
     private mutating func end(_ request: UnsafeMutablePointer<Request>) {
         assertInvariant(
@@ -87,7 +88,6 @@ extension Worker where E: ~Copyable {
         requests.remove(request.pointee.slot)
     }
 
-    /// Counts a request that is over for its route and its upstream.
     @inline(__always)
     private func count(_ request: UnsafeMutablePointer<Request>) {
         if let plan = request.pointee.plan {

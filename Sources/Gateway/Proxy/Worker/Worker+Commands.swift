@@ -68,7 +68,7 @@ extension Worker where E: ~Copyable {
             } else if let request = request(on: client), request.pointee.exchange.isTunnel {
                 report(.timeout(.tunnel), request)
             } else if client.pointee.isLate {
-                // Its request is on its way.
+                // A client that has only just connected is about to send its request, so serve that first.
                 endAfterResponse(slot, client)
             } else {
                 endSoon(slot, client)
@@ -76,7 +76,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    // Listeners.
+    // MARK: - Listeners and new connections
 
     private mutating func addListener(_ listener: ListenerID, _ descriptor: Int32, _ settings: ListenerSettings) {
         listeners.add(listener, descriptor: descriptor)
@@ -90,8 +90,8 @@ extension Worker where E: ~Copyable {
         if isDraining { closeListener(listener) }
     }
 
-    /// The address is given up: whoever is connected to it is to find its next holder. Idle connections close, others
-    /// with the response under way.
+    /// Closes a listener whose address this node is giving up, so that its clients reconnect to the next holder. Idle
+    /// connections close now, and others after the response in flight.
     private mutating func abandon(_ listener: ListenerID) {
         closeListener(listener)
         for index in clients.touchedSlots {
@@ -120,8 +120,8 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func awaitFirstRequest(_ slot: Slot) {
-        // Whoever connects and says nothing, or does not finish a handshake, is closed as silently as an idle connection. Proxies
-        // open connections before they need them.
+        // A client that sends nothing or does not finish its TLS handshake is closed silently, like an idle connection.
+        // Trusted proxies get more time, because they open connections in advance.
         let isProxy = tables.current.pointee.clients.trustedField(of: clients[slot].pointee.peer.ip) != nil
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
@@ -129,7 +129,7 @@ extension Worker where E: ~Copyable {
         engine.receive(slot, limit: Scratch.headCapacity)
     }
 
-    /// Gives a client's connection a slot; nil when it has none, and was refused.
+    /// Checks the connection limits and gives a client's socket a slot. Returns nil if the connection was refused.
     mutating func enter(
         _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress
     ) -> Slot? {
@@ -142,7 +142,7 @@ extension Worker where E: ~Copyable {
         client.redirectPort = settings.redirectPort
         client.listenerName = settings.name
         client.isPortable = settings.arePortable
-        // A proxy's connection counts for the client that it names.
+        // With the PROXY protocol, the connection is counted later, against the client address in its header.
         if !settings.proxies.isEmpty {
             client.state = .introducing
         } else if !countPeer(of: &client) {
@@ -170,14 +170,15 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// Its address is on the way to another node, and it can not go there.
+    /// Whether a new connection arrived on a virtual address that is moving to another node, and cannot migrate with
+    /// it.
     private func isLate(_ descriptor: Int32) -> Bool {
         guard !retiring.isEmpty || isDeparting, let own = Socket.localAddress(of: descriptor)?.ip else { return false }
         return retiring.contains(own) || (isDeparting && departure?.addresses.contains(own) == true)
     }
 
-    /// Counts the connection for its peer's address; false when that has as many as it may. A trusted proxy's connection
-    /// counts for none of its clients; its requests do.
+    /// Counts the connection against the limit of its peer's address, and returns false if that limit is reached. A
+    /// trusted proxy's connection is exempt, because its requests are counted per client instead.
     func countPeer(of client: inout ClientConnection) -> Bool {
         let settings = tables.current.pointee.clients
         if settings.trustedField(of: client.peer.ip) != nil { return true }
@@ -196,7 +197,8 @@ extension Worker where E: ~Copyable {
         close(descriptor)
     }
 
-    /// Running out of descriptors or memory passes; the end of a listener is followed by the command to close it.
+    /// Pauses a listener after a failed accept. A shortage of descriptors or memory is temporary, so accepting resumes
+    /// after a delay. A listener that was shut down stays paused until the command to close it arrives.
     mutating func acceptFailed(_ listener: ListenerID, _ code: Int32) {
         engine.pauseAccepting(on: listener)
         switch code {

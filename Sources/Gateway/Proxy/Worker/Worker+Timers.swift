@@ -66,7 +66,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A client that sent enough since the last look is slow, not stalling.
+    /// Rearms the body timer if the client has sent the minimum amount since the last check. Otherwise the request
+    /// times out.
     private mutating func bodyTimeout(_ request: UnsafeMutablePointer<Request>) {
         let least = request.pointee.isCall ? 0 : clientTimeouts.leastBytes(in: clientTimeouts.requestBody)
         if request.pointee.bodyBytesSinceCheck > least {
@@ -76,12 +77,14 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A client that took enough since the last look is slow, not gone.
+    /// Rearms the write timer if the client has read the minimum amount since the last check. Otherwise the client is
+    /// dropped.
     private mutating func writeTimeout(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let unsent = engine.unsentBytes(slot)
         if unsent == 0 { return }
         let taken = client.pointee.unsentAtCheck - unsent
-        // The last look can have been before the engine knew that it could not send at once.
+        // The difference is negative if the last check happened before the engine found out that a batched send was
+        // short.
         if taken > clientTimeouts.leastBytes(in: clientTimeouts.write) || taken < 0 {
             awaitSend(slot, client)
         } else if let request = request(on: client) {
@@ -91,7 +94,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A splice that moved enough since the last look goes on; else whoever it waits for is too slow.
+    /// Rearms the splice timer if the splice has moved the minimum amount since the last check. Otherwise the side that
+    /// it is waiting for times out.
     private mutating func spliceTimeout(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         let moved = upstream.pointee.unsplicedAtCheck - engine.unsplicedBytes(slot)
         if moved > UInt64(clientTimeouts.leastBytes(in: clientTimeouts.write)) {

@@ -2,29 +2,29 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// One thread of the data path: takes completions from its engine and carries clients' exchanges forward.
+/// One event loop thread of the data path. It takes completions from its engine and advances the exchanges of its
+/// clients.
 ///
-/// Everything here is this thread's own; other threads see only the `WorkerHandle`. What follows an event is decided
-/// by `Exchange`; the extensions of this type carry it out.
+/// All state here is confined to the worker's thread; other threads see only the `WorkerHandle`. `Exchange` decides
+/// what follows each event, and the extensions of this type carry that out.
 struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let handle: WorkerHandle
-    /// All workers of the pool, this one included.
+    /// The handles of all workers in the pool, including this one.
     let peers: [WorkerHandle]
     let counters: UnsafeMutablePointer<WorkerCounters>
-    /// Where it counts for an upstream.
+    /// The worker's number in the pool, which selects its own counters in each upstream and route.
     let index: Int
     let options: ProxyOptions
-    /// It serves other nodes, and no clients.
+    /// Whether this is the peer cache worker, which serves other nodes instead of clients.
     let isDesk: Bool
     let admission: ClientAdmission
-    /// Of `options.limiter`.
+    /// The counters of `options.limiter`, which all workers share.
     let limits: LimitCounts
     let passwords: PasswordChecker
     let tokenKeys: KeyFetcher
     var knownTokens = KnownTokens()
-    /// Of `passwords`.
+    /// The recently verified passwords of `passwords`, which all workers share.
     let knownPasswords: KnownPasswords
-    /// Of requests, between two steps.
     var pauses: UInt64 = 0
     var accessLog: AccessLogger
     var engine: StreamEngine<E>
@@ -33,54 +33,51 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var requests: Slab<Request, RequestSlot>
     var pool: UpstreamPool
     var streamPool = StreamPool()
-    /// Of connections, and of requests.
+    /// The timers of client and backend connections.
     var timers: TimerWheel<Slot>
     var requestTimers: TimerWheel<RequestSlot>
     var tables: AdoptedTables
-    /// Requests that may have to be sent again.
+    /// The pool for replay buffers, long heads and other bytes that outlive a turn.
     var keptRequests: BufferPool
     let fields = FieldTable()
-    /// Of requests, by their places. Only those that the cache has to do with have one.
+    /// The cache state of each request, indexed by request slot. An entry is initialized only while the request's
+    /// `cacheStatus.hasContext` is true.
     let courses: UnsafeMutablePointer<CacheCourse>
     var pipes: PipePool
-    /// What a pipe gives.
     var piece = PieceBuffer()
-    /// Requests over HTTP/2 that are open.
     var streams = 0
-    /// Copies of requests that are under way.
     var mirrors = 0
-    /// Questions to other nodes that are.
     var nodeFetches = 0
-    /// Where heads for backends are written; larger for a while when there are long ones.
+    /// Scratch space for request heads to backends. It grows temporarily for long heads.
     var headBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: BufferPool.smallCapacity, alignment: 64)
-    /// For responses of our own.
+    /// Scratch space for local responses and the heads of cached responses.
     let answerBuffer: UnsafeMutableRawBufferPointer
-    /// For lines that a route adds to a head.
+    /// Scratch space for the header lines that a route adds to a head.
     let linesBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: HeadEdits.maximumBytes, alignment: 64)
-    /// For responses without a Date field; renewed once a second.
+    /// The Date value for responses that lack one. It is refreshed once a second.
     var date = HTTPDate(.now())
     var dateUntil = Instant.zero
     var random: RandomSource
     var traceRandom: TraceRandom
-    /// Read once a turn.
+    /// The current time, which is read once per turn.
     var now: Instant
     var listeners = WorkerListeners()
     var introductionPace = LogPace()
-    /// The addresses whose clients are to connect anew.
+    /// The virtual addresses that are about to move to another node, so that their clients must reconnect.
     var retiring: Set<IPAddress> = []
-    /// New connections to them still come to this node.
+    /// Whether new connections to `retiringAddresses` still reach this node.
     var takesLateClients = false
-    /// The clients that are to go on elsewhere; nil mostly.
+    /// The migration of client connections to another node or process, if one is in progress.
     var departure: DepartingConnections?
-    /// They are let go of now.
+    /// Whether `departure` has advanced from its announcement to actually detaching connections.
     var isDeparting = false
-    /// Nil where the guard takes no connections.
+    /// The scan that stores idle connections with the guard, or nil if that is disabled.
     var custody: WorkerCustody?
-    /// When connections are looked at for it.
     var nextCustodyLook = Instant.distantFuture
-    /// Since the last turn a connection was made or a request begun.
+    /// Whether a connection was accepted or a request was started since the last turn, which makes a scan for the
+    /// descriptor store necessary.
     var hasUnsettled = false
-    /// Nil where other nodes are told nothing of connections.
+    /// The scan that publishes connections to other nodes, or nil if that is disabled.
     var sharing: WorkerSharing?
     var isDraining = false
     var drainDeadline = Instant.distantFuture
@@ -107,12 +104,12 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         index = handle.index
         let limits = options.limits
         let clientPlaces = limits.clients + limits.streams
-        // Any request may have a stream to its backend.
+        // Every request may need a slot for an HTTP/2 stream to its backend.
         let upstreamPlaces = limits.upstreamConnections + clientPlaces
         let capacity = clientPlaces + upstreamPlaces
         clients = Slab(firstIndex: 0, capacity: clientPlaces)
         upstreams = Slab(firstIndex: UInt32(clientPlaces), capacity: upstreamPlaces)
-        // One at a time on a connection or stream.
+        // Each client connection or stream has at most one request at a time.
         requests = Slab(firstIndex: 0, capacity: clientPlaces)
         courses = .allocate(capacity: clientPlaces)
         pool = UpstreamPool(limit: limits.idlePerBackend)
@@ -144,7 +141,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         answerBuffer.deallocate()
         linesBuffer.deallocate()
         listeners.closeAll()
-        // Only connections that a drain's deadline cut off still hold a request.
+        // Only connections that were cut off by the drain deadline still hold a request.
         for index in clients.touchedSlots { clients[Slot(index)].pointee.longHead.base?.deallocate() }
         for index in requests.touchedSlots {
             let request = requests[RequestSlot(index)]
@@ -162,11 +159,11 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         }
     }
 
-    /// Of new requests.
+    /// The client timeouts of the current routing table.
     @inline(__always)
     var clientTimeouts: ClientTimeouts { tables.current.pointee.clients.timeouts }
 
-    /// Serves until drained.
+    /// Runs the event loop until the worker has drained.
     mutating func run() {
         while !isFinished {
             do {
@@ -218,7 +215,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         case .receiveFailed(let slot, _):
             if clients.contains(slot) { clientLost(slot) } else { upstreamEnded(slot, isLost: true) }
         case .reset(let slot):
-            // A backend's last words are read first; the receive that follows them reports the loss.
+            // A reset of an HTTP/1 backend is ignored here. Its remaining data is read first, and the receive after
+            // that reports the error.
             if clients.contains(slot) { clientLost(slot) } else { sessionLost(slot) }
         case .ended(let slot):
             if clients.contains(slot) { clientLeft(slot) }

@@ -1,40 +1,42 @@
 import Posix
 import VirtualIP
 
-/// What other threads ask of a worker.
+/// A message that another thread posts to a worker's mailbox.
 enum WorkerCommand: Sendable {
-    /// Route new requests by this table.
+    /// Routes new requests with this routing table.
     case publish(RoutingTable)
-    /// Accept on a listening socket, which becomes the worker's.
+    /// Starts accepting on a listening socket. The worker takes ownership of the descriptor.
     case addListener(ListenerID, descriptor: Int32, ListenerSettings)
-    /// Serve clients that connect from now on in another way.
+    /// Applies new settings to the connections that a listener accepts from now on.
     case setSettings(ListenerID, ListenerSettings)
-    /// Close the listening socket; connections that wait in its queue are reset.
+    /// Closes the listening socket. Connections in its accept queue are reset.
     case removeListener(ListenerID)
-    /// Accept what waits and then close the listening socket.
+    /// Accepts the connections that are already queued, and then closes the listening socket.
     case finishListener(ListenerID)
-    /// Clients of these addresses are to connect anew: their next answers say `Connection: close`, now and until the
-    /// next such command. With `endsIdle` idle connections and tunnels end at once.
+    /// Makes clients of these virtual addresses reconnect: their responses carry `Connection: close` until the next
+    /// `retire` command. With `closesIdle`, idle connections and tunnels are closed immediately.
     case retire(Set<IPAddress>, endsIdle: Bool)
-    /// There is room for a request of this worker that waits for it.
+    /// Wakes a request of this worker that is queued at an upstream.
     case serve(WaitingLine.Waiter, UpstreamRuntime)
-    /// What a request of this worker has waited for between two steps is there.
+    /// Resumes a suspended request of this worker with the result that it was waiting for.
     case proceed(PausedRequest, PauseEnd)
-    /// Somebody who claims to be another node wants what the cache has, for clients of a listener.
+    /// Serves a connection from a peer that claims to be a cluster node and fetches from the cache for the clients of a
+    /// listener.
     case takeVisitor(Int32, listener: UInt64)
-    /// Count the requests that are under way for clients that are to go on elsewhere.
+    /// Counts the in-flight requests on the connections that are about to migrate.
     case announce(DepartingConnections)
-    /// Let go of these clients' connections, as soon as no request is under way on them.
+    /// Detaches the migrating connections, each as soon as it has no request in flight.
     case depart(DepartingConnections)
-    /// The departure is over, or was given up.
+    /// Ends a connection migration that has completed or was canceled.
     case stayed
-    /// Go on with open connections.
+    /// Continues serving connections that have migrated to this worker.
     case takeIn([ArrivingConnection])
-    /// Leave listeners and clients to another process of this machine; what it can not take may go on until the deadline.
+    /// Hands listeners and client connections to the new process of an upgrade. Connections that cannot be transferred
+    /// are served until the deadline.
     case leaveToNewProcess(DepartingConnections, until: Instant)
-    /// Drop all connections to these addresses without a word: another node has gone on with them.
+    /// Drops all connections to these addresses without sending FIN or RST, because another node has taken them over.
     case abandon(Set<IPAddress>)
-    /// Stop accepting, close idle connections, let requests finish, and end the thread when none is left or at the
-    /// deadline.
+    /// Stops accepting, closes idle connections and lets requests finish. The thread exits when no client is left, or
+    /// at the deadline.
     case drain(until: Instant)
 }

@@ -1,19 +1,16 @@
 import Posix
 import Synchronization
 
-/// What a worker shares with other threads.
+/// The part of a worker that other threads may access: its mailbox and its counters.
 final class WorkerHandle: @unchecked Sendable {
-    /// Commands that may wait.
     private static let mailboxCapacity = 4096
 
-    /// From 0, among the workers of the pool.
     let index: Int
     let mailbox: Mailbox<WorkerCommand>
-    /// Written by the worker only.
+    /// The worker's counters. Only its own thread writes to them.
     let counters: UnsafeMutablePointer<WorkerCounters>
-    /// The oldest routing table in use, 0 before the first.
+    /// The generation of the oldest routing table that the worker still uses, or 0 before it has one.
     let oldestGeneration = Atomic<UInt64>(0)
-    /// Its thread serves nobody any more.
     let hasEnded = Atomic(false)
 
     init(index: Int) throws(SystemError) {

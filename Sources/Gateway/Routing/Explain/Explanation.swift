@@ -1,6 +1,7 @@
 import Posix
 
-/// Takes a request through the steps of its route, by the code that workers run, and notes what each decides.
+/// Runs a request through the steps of its route, using the workers' own code, and records each decision for `gwnode
+/// explain`.
 struct Explanation {
     private(set) var document = ExplanationDocument()
     private let configuration: GatewayConfiguration
@@ -8,7 +9,8 @@ struct Explanation {
     private let consumers: ConsumerDirectory
     private let memory = PlanMemory()
 
-    /// - Parameter usable: the addresses of an upstream's backends that take requests now.
+    /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
+    ///   requests.
     init(
         _ request: SampleRequest, from client: IPAddress, in configuration: GatewayConfiguration,
         _ consumers: ConsumerDirectory,
@@ -40,7 +42,8 @@ struct Explanation {
         document.steps.append(ExplanationDocument.Step(step: step, decision: decision))
     }
 
-    /// The one at the request's port, or else the first of its kind. Nil when it serves nothing itself.
+    /// Returns the listener on the request's port, or else the first one for its scheme. Returns nil if there is none
+    /// or it only redirects.
     private mutating func listener(for request: SampleRequest) -> Listener? {
         let (port, isSecure) = (request.port, request.isSecure)
         let ofKind = configuration.listeners.filter { ($0.tls != nil) == isSecure }
@@ -122,8 +125,8 @@ struct Explanation {
         noteBackends(backends, of: upstream)
     }
 
-    /// Nil when the client is refused. Passwords and signatures are taken for right: to compare a password takes long, and the
-    /// keys of issuers are the workers' business.
+    /// Returns the request's consumer, or nil if the request is refused. Passwords and signatures are assumed to be
+    /// valid, because hashing a password is slow and the issuers' keys are available only to the workers.
     private mutating func authenticate(
         _ request: SampleRequest, _ access: AccessRules, _ route: Route
     ) -> UnsafePointer<KnownConsumer>? {
@@ -216,7 +219,6 @@ struct Explanation {
         }
     }
 
-    // What is written.
 
     private static let room = 64 << 10
 
@@ -228,7 +230,7 @@ struct Explanation {
         return String(decoding: room[..<(output.count ?? 0)], as: UTF8.self)
     }
 
-    /// What a backend would get, line by line.
+    /// Returns the lines of the request head that the backend would receive.
     private func head(
         _ request: SampleRequest, _ plan: RoutePlan, _ facts: RequestFacts,
         _ consumer: UnsafePointer<KnownConsumer>?, backend: String?,
@@ -246,7 +248,8 @@ struct Explanation {
 }
 
 extension ExplanationDocument {
-    /// - Parameter usable: the addresses of an upstream's backends that take requests now.
+    /// - Parameter usableBackends: Returns the addresses of the named upstream's backends that currently accept
+    ///   requests.
     package init(
         of request: ExplainedRequest, in configuration: GatewayConfiguration, consumers: Consumers = Consumers(),
         usable: (String) -> [String]

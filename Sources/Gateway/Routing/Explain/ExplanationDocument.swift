@@ -1,11 +1,11 @@
 import Posix
 
-/// A request that somebody wants to know about.
+/// The description of a request that a user passes to `gwnode explain`.
 package struct ExplainedRequest: Equatable, Sendable {
     package var method: String
-    /// With scheme and host.
+    /// The absolute URL, including scheme and host.
     package var url: String
-    /// Whole lines.
+    /// Complete header lines, such as `X-Beta: 1`.
     package var headers: [String]
     package var client: IPAddress
 
@@ -16,29 +16,30 @@ package struct ExplainedRequest: Equatable, Sendable {
         self.client = client
     }
 
-    /// Of the addresses for documentation.
+    /// The client address that is assumed if the user gives none. It is from a range reserved for documentation (RFC
+    /// 5737).
     package static let standardClient = "192.0.2.1"
 }
 
-/// The answer of `GET /v1/explain`.
+/// The response body of `GET /v1/explain`.
 package struct ExplanationDocument: Codable, Sendable {
-    /// What one step of a request decides.
+    /// The decision of one step in the processing of the request.
     package struct Step: Codable, Sendable {
         package var step: String
         package var decision: String
     }
 
-    /// Absent when no route takes the request.
+    /// The label of the matching route. It is absent if no route matches.
     package var route: String?
-    /// Its place in the gateway file, from 0.
+    /// The zero-based index of the matching route in the gateway file.
     package var index: Int?
-    /// In the order in which a request takes them.
+    /// The steps in the order in which the request passes through them.
     package var steps: [Step] = []
-    /// What the gateway answers by itself; absent when a backend is to answer.
+    /// The status with which the gateway would respond itself. It is absent if the request would go to a backend.
     package var status: Int?
     package var upstream: String?
-    /// Those that could get the request now.
+    /// The addresses of the backends that could receive the request now.
     package var backends: [String]?
-    /// The head that they would get, line by line.
+    /// The lines of the request head that a backend would receive.
     package var head: [String]?
 }

@@ -1,6 +1,6 @@
-/// A request as it would arrive, made from what somebody typed.
+/// A parsed HTTP request that is built from a method, URL and headers instead of being received from a client.
 package final class SampleRequest {
-    /// Why there is no such request.
+    /// The reason why the input does not form a valid request.
     package enum Fault: Error, Equatable {
         case noAddress(String)
         case refused(HTTPFault)
@@ -10,12 +10,12 @@ package final class SampleRequest {
     let fields = FieldTable()
     private(set) var head = RequestHead()
     package let isSecure: Bool
-    /// As the address names it, or as its scheme implies.
+    /// The port in the URL, or else the default port of its scheme.
     package let port: UInt16
 
     /// - Parameters:
-    ///   - address: such as `https://example.org/api?x=1`.
-    ///   - headers: whole lines such as `X-Beta: 1`.
+    ///   - url: An absolute URL, such as `https://example.org/api?x=1`.
+    ///   - headers: Complete header lines, such as `X-Beta: 1`.
     package init(method: String, address: String, headers: [String] = []) throws(Fault) {
         guard let scheme = ["http://", "https://"].first(where: { address.lowercased().hasPrefix($0) }) else {
             throw .noAddress(address)
@@ -46,13 +46,13 @@ package final class SampleRequest {
     var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(source) }
 }
 
-/// Finds routes as workers do, outside of them.
+/// Matches requests to routes exactly as the workers do, but without a routing table.
 package final class RouteFinder {
-    /// A route and one of its paths, by their places.
+    /// The index of a route and the index of the path of that route that matched.
     package struct Place: Sendable {
         package var route: Int
         package var path: Int
-        /// If there is one, the request is refused.
+        /// An ambiguity in the request's path. If it is set, the request is refused.
         package var conflict: Conflict?
 
         package init(route: Int, path: Int) {
@@ -61,13 +61,14 @@ package final class RouteFinder {
         }
     }
 
-    /// Another reading of a request, which reaches access rules that the request's own route lacks.
+    /// An alternative interpretation of a request that matches a route with access rules that the request's own route
+    /// lacks.
     package struct Conflict: Sendable {
-        /// The route that it reaches, by its index.
+        /// The index of the route that the alternative interpretation matches.
         package var route: Int
-        /// The path as it is read.
+        /// The request's path under the alternative interpretation.
         package var path: String
-        /// A backend has to read in all of these ways.
+        /// The behaviors that a backend must combine to arrive at the alternative path.
         package var readings: [PathReading]
     }
 
@@ -82,7 +83,7 @@ package final class RouteFinder {
         }
     }
 
-    /// Nil when no route takes the request.
+    /// Returns nil if no route matches the request.
     package func find(_ request: SampleRequest, listener: String = "") -> Place? {
         let (head, source) = (request.head, request.bytes)
         guard let decision = router.route(head, of: source, request.fields, listener: StableHash.hash(listener)) else {
@@ -100,7 +101,7 @@ package final class RouteFinder {
 }
 
 extension RouteFinder.Conflict {
-    /// Why the request is refused, and what helps.
+    /// Explains why the request is refused and how the operator can allow it.
     func description(among routes: [Route]) -> String {
         let habits = readings.map { reading in
             switch reading {

@@ -1,13 +1,13 @@
-/// A regular expression for whole texts, which takes time in proportion to a text's length.
+/// A regular expression that matches whole strings in time linear in their length.
 ///
-/// It is an automaton without empty steps (Glushkov's): each state is a place in the expression with the bytes that may
-/// stand there, and all states in which a text can be are followed at once.
+/// It is a Glushkov automaton, an NFA without epsilon transitions. Each state is a position in the expression together
+/// with the bytes allowed there, and matching tracks all active states at once.
 package struct Pattern: Sendable {
     static let maximumPlaces = 128
 
     struct Place: Sendable {
         var bytes: ByteClass
-        /// Those that may come next.
+        /// The positions that may follow this one.
         var next = PlaceSet()
     }
 
@@ -57,7 +57,7 @@ package struct Pattern: Sendable {
         for copy in 0..<copies {
             let former = places.count
             var part = try add(node)
-            // Nothing, however often.
+            // The operand matches only the empty string, so repeating it changes nothing.
             if places.count == former { return part }
             if most == nil, copy == copies - 1 { link(part.last, to: part.first) }
             part.isOptional = part.isOptional || copy >= least
@@ -79,7 +79,7 @@ package struct Pattern: Sendable {
     }
 }
 
-/// A `Pattern` in plain memory.
+/// A `LinearRegex` in arena memory, which workers can match without allocating.
 struct PatternPlan {
     fileprivate let places: UnsafeBufferPointer<Pattern.Place>
     fileprivate let first: PlaceSet
@@ -93,7 +93,7 @@ struct PatternPlan {
         takesEmpty = pattern.takesEmpty
     }
 
-    /// - Parameter source: of a good pattern.
+    /// - Parameter source: A regular expression that configuration validation has already accepted.
     init(source: String, in memory: PlanMemory) {
         guard let pattern = try? Pattern(source) else { preconditionFailure("the configuration's patterns are good") }
         self.init(pattern, in: memory)
@@ -112,7 +112,8 @@ struct PatternPlan {
 }
 
 extension Pattern {
-    /// Whether it takes a capital somewhere but not its small letter. Only then can ignoring case matter to a text without capitals.
+    /// Whether some position accepts an uppercase letter but not its lowercase form. Only then can ignoring case change
+    /// the result for a lowercase string.
     var demandsCapitals: Bool {
         places.contains { place in
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains {
@@ -121,14 +122,14 @@ extension Pattern {
         }
     }
 
-    /// Not for the request path.
+    /// Whether the whole of `text` matches. This allocates, so do not call it on the hot path.
     package func matches(_ text: String) -> Bool {
         let memory = PlanMemory()
         return withExtendedLifetime(memory) { PatternPlan(self, in: memory).matches(text.utf8) }
     }
 }
 
-/// A text's way through a pattern.
+/// The active states of the automaton while it consumes one string.
 private struct PatternRun {
     private let plan: PatternPlan
     private var next: PlaceSet
@@ -140,10 +141,11 @@ private struct PatternRun {
         isMatch = plan.takesEmpty
     }
 
-    /// Whether the text as far as it was taken is a match.
+    /// Whether the input consumed so far is a match.
     var isComplete: Bool { isMatch }
 
-    /// Takes a text's next byte; false when no end of it can be a match any more.
+    /// Consumes one input byte, which may match as either `byte` or `other`. Returns false once no continuation can
+    /// match.
     mutating func take(_ byte: UInt8, or other: UInt8) -> Bool {
         var candidates = next
         next = PlaceSet()
@@ -158,7 +160,7 @@ private struct PatternRun {
     }
 }
 
-/// Some of a pattern's places.
+/// A bit set of up to 128 positions in a `LinearRegex`.
 struct PlaceSet: Sendable {
     private var low: UInt64 = 0
     private var high: UInt64 = 0
@@ -191,7 +193,7 @@ struct PlaceSet: Sendable {
     }
 }
 
-/// Some of the 256 bytes.
+/// A set of byte values, used as a character class in regular expressions.
 struct ByteClass: Sendable {
     private var words: InlineArray<4, UInt64> = [0, 0, 0, 0]
 

@@ -1,9 +1,10 @@
-/// Why a text is no `Pattern`.
+/// The reason why a string is not a valid `LinearRegex`.
 package enum PatternFault: Error {
-    /// What stands there instead of an end.
+    /// A metacharacter appears where it has no meaning, such as an unmatched `)` or a leading `*`.
     case unexpected(String)
     case unfinished
-    /// Of an expression whose text is not seen at once.
+    /// The expression uses the given construct, which is malformed or not supported, such as a lookahead or a
+    /// backreference.
     case unsupported(String)
     case tooLong
 
@@ -22,18 +23,18 @@ indirect enum PatternNode {
     case byte(ByteClass)
     case sequence([PatternNode])
     case choice([PatternNode])
-    /// `to` nil: as often as there are.
+    /// Repeats a node between `from` and `to` times. If `to` is nil, there is no upper bound.
     case repeated(PatternNode, from: Int, to: Int?)
 }
 
-/// Reads the part of regular expressions that all of them have in common.
+/// Parses the subset of regular expression syntax that the common dialects share.
 struct PatternParser {
     private var rest: ArraySlice<UInt8>
     private var depth = 0
 
     private static let maximumDepth = 32
 
-    /// `^` at the beginning and `$` at the end say what holds anyway: the whole text is compared.
+    /// Parses a regular expression. A leading `^` and a trailing `$` are ignored, because matching is always anchored.
     static func parse(_ source: String) throws(PatternFault) -> PatternNode {
         var bytes = Array(source.utf8)[...]
         guard bytes.count <= 1024 else { throw .tooLong }
@@ -83,12 +84,13 @@ struct PatternParser {
         default: return node
         }
         rest.removeFirst()
-        // Whether the longest or the shortest is looked for makes no difference to whole texts.
+        // Ignore the lazy modifier, because greedy and lazy quantifiers are equivalent when the whole string must
+        // match.
         if rest.first == UInt8(ascii: "?") { rest.removeFirst() }
         return .repeated(node, from: bounds.from, to: bounds.to)
     }
 
-    /// Up to the closing brace.
+    /// Parses the bounds of a `{m,n}` quantifier, leaving the closing brace unconsumed.
     private mutating func counts() throws(PatternFault) -> (from: Int, to: Int?) {
         guard let end = rest.firstIndex(of: UInt8(ascii: "}")) else { throw .unfinished }
         let text = String(decoding: rest[..<end], as: UTF8.self)
@@ -133,7 +135,7 @@ struct PatternParser {
         return node
     }
 
-    /// Behind the opening bracket.
+    /// Parses a character class whose opening bracket has been consumed.
     private mutating func set() throws(PatternFault) -> ByteClass {
         var set = ByteClass()
         let isInverted = rest.first == UInt8(ascii: "^")
@@ -157,7 +159,7 @@ struct PatternParser {
         return isInverted ? set.inverted : set
     }
 
-    /// Behind a backslash.
+    /// Parses an escape sequence whose backslash has been consumed.
     private mutating func escaped() throws(PatternFault) -> ByteClass {
         guard let byte = rest.popFirst() else { throw .unfinished }
         let digits = ByteClass(UInt8(ascii: "0")...UInt8(ascii: "9"))

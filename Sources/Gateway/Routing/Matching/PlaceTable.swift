@@ -1,19 +1,21 @@
-/// Finds the longest of a host's paths that a request's path begins with, in whole segments.
+/// Finds the longest configured path of a host that is a prefix of a request's path, at a segment boundary.
 ///
-/// One open-addressing table holds all pairs of host and path. A look-up walks the path once, hashing as it goes, and probes
-/// at each segment boundary, so its cost grows with the path's segments and not with the table.
+/// One open-addressing hash table holds all pairs of host and path. A lookup walks the path once, hashing
+/// incrementally, and probes at each segment boundary, so its cost depends on the path and not on the size of the
+/// table.
 struct PlaceTable {
-    /// Which hosts a path is for.
+    /// The kind of host pattern under which a path is registered.
     enum Scope: UInt8 {
         case exact = 1
         case wildcard = 2
         case any = 3
-        /// Beside the paths that a host has itself.
+        /// The path applies to every host, even to hosts that have routes of their own (`everyHost`).
         case every = 4
     }
 
     struct Key: Hashable {
-        /// Scope, host, a zero byte, path; the path `/` is kept as the empty one, which matches before the first boundary.
+        /// The scope, the host, a zero byte and the path. The path `/` is stored as empty, so that it matches before
+        /// the first segment.
         fileprivate(set) var bytes: [UInt8]
         private let pathStart: Int
 
@@ -23,7 +25,7 @@ struct PlaceTable {
             if path != "/" { bytes += PathNormalizer.normalForm(of: path) }
         }
 
-        /// The same host's next shorter path; nil behind `/`.
+        /// The key for the same host with the last path segment removed, or nil if the path is `/`.
         var parent: Key? {
             guard let slash = bytes[pathStart...].lastIndex(of: .slash) else { return nil }
             var parent = self
@@ -34,7 +36,7 @@ struct PlaceTable {
         var pathLength: Int { bytes.count - pathStart }
     }
 
-    /// What stands at a place, and how long its path is.
+    /// The value that is stored for the matching prefix, and the length of that prefix.
     struct Found {
         var value: Int32
         var length: Int
@@ -73,8 +75,8 @@ struct PlaceTable {
     }
 
     /// - Parameters:
-    ///   - start: where the host begins that the scope is about.
-    ///   - path: normalised; begins with `/`.
+    ///   - start: The offset in `host` of the part to match, such as the suffix after a wildcard.
+    ///   - path: The normalized request path, which starts with `/`.
     func longest(_ scope: Scope, host: RawSpan, from start: Int, path: RawSpan) -> Found? {
         var hash = PlaceTable.extend(PlaceTable.emptyHash, scope.rawValue)
         var position = start
@@ -131,7 +133,7 @@ struct PlaceTable {
 
     private static let emptyHash: UInt64 = 0xcbf2_9ce4_8422_2325
 
-    /// FNV-1a, one multiplication a byte.
+    /// Adds one byte to an FNV-1a hash, at the cost of one multiplication.
     @inline(__always)
     private static func extend(_ hash: UInt64, _ byte: UInt8) -> UInt64 { (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
 }

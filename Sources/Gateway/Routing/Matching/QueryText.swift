@@ -1,11 +1,12 @@
-/// A part of a query as it is meant: with its escapes resolved, and with spaces for plus signs.
+/// Lazily decodes the name or value of a query parameter: percent escapes are resolved and `+` becomes a space.
 struct QueryText: Sequence, IteratorProtocol {
     private let bytes: UnsafeRawBufferPointer
     private var position = 0
 
     private init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-    /// The value of the first parameter with this name, empty for one without any; nil when there is none.
+    /// Returns the value of the first query parameter called `name`, or nil if there is none. A parameter without `=`
+    /// has an empty value.
     static func value(of name: UnsafeRawBufferPointer, in query: UnsafeRawBufferPointer) -> QueryText? {
         var start = 0
         while start < query.count {

@@ -1,13 +1,14 @@
-/// What a request is told apart by, beside its fields.
+/// The properties of a request that route matching uses, apart from its header fields.
 struct MatchedRequest {
     let head: RequestHead
     let source: UnsafeRawBufferPointer
-    /// The hash of its listener's name.
+    /// The hash of the name of the listener that accepted the request.
     let listener: UInt64
-    /// In its normal form, and as `reading` has it.
+    /// The normalized request path, with `interpretation` applied.
     var path: UnsafeRawBufferPointer
     var reading: Reading = []
-    /// With it, a preflight is matched as the request that it announces.
+    /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
+    /// will follow it.
     var announcedMethod: ByteSlice?
 
     var method: UnsafeRawBufferPointer {
@@ -15,14 +16,16 @@ struct MatchedRequest {
     }
 }
 
-/// What a request must have beside host and path for a route to take it, in plain memory.
+/// The compiled conditions that a request must meet for a route, besides host and path: listener, method, path regex,
+/// headers and query.
 struct RouteConditions {
-    /// What makes them; many routes have the same.
+    /// The route settings from which conditions are compiled. Many routes have equal settings and share one compiled
+    /// copy.
     struct Source: Hashable {
         fileprivate let listeners: [String]
         fileprivate let match: RouteMatch
 
-        /// Nil where there are none.
+        /// Returns nil if the route has no conditions.
         init?(_ route: Route) {
             if route.listeners.isEmpty, route.match == .all { return nil }
             (listeners, match) = (route.listeners, route.match)
@@ -46,7 +49,7 @@ struct RouteConditions {
             memory.copy(conditions.map { Named(name: memory.copy($0.name), test: TextTest($0.test, in: memory)) })
         }
         listeners = memory.copy(source.listeners.map { StableHash.hash($0) })
-        // Who answers GET answers HEAD (RFC 9110 section 9.3.2).
+        // A route that accepts GET also accepts HEAD (RFC 9110 section 9.3.2).
         methods = memory.copy((match.methods + (match.methods.contains("GET") ? ["HEAD"] : [])).map { memory.copy($0) })
         path = match.path.map { PatternPlan(source: $0, in: memory) }
         headers = plan(match.headers)
@@ -75,7 +78,8 @@ struct RouteConditions {
         return true
     }
 
-    /// A preflight names the headers of the request to come, but not their values.
+    /// Whether `Access-Control-Request-Headers` lists `name`. A preflight gives the names of the actual request's
+    /// headers, but not their values.
     private func isAnnounced(
         _ name: UnsafeRawBufferPointer, _ request: MatchedRequest, _ fields: borrowing FieldTable
     ) -> Bool {
@@ -88,7 +92,7 @@ struct RouteConditions {
     }
 }
 
-/// What a value has to be, in plain memory.
+/// A compiled test on the value of a header or query parameter.
 private enum TextTest {
     case present, absent
     case equal(UnsafeRawBufferPointer)

@@ -1,13 +1,13 @@
 import Posix
 
-/// The access rules of a route, in plain memory and in a form that can be compared.
+/// The access restrictions of a route, compiled so that two routes can be compared for strictness.
 ///
-/// Client certificates are not part of it: a listener demands them, and no reading changes the listener.
+/// Client certificates are not included: listeners require them, and no path interpretation changes the listener.
 struct AccessRequirements {
-    /// Sorted numbers that stand for names or networks.
+    /// A sorted set of interned IDs, each of which stands for a name or a network.
     private typealias Members = UnsafeBufferPointer<Int32>
 
-    /// The route responds with an error status to everybody.
+    /// Whether the route responds to every request with a fixed error status.
     private let isClosed: Bool
     private let methods: Members
     private let consumers: Members
@@ -15,9 +15,9 @@ struct AccessRequirements {
     private let deny: Members
     private let rateLimits: Members
 
-    /// Whether every request that meets these requirements has met the other ones too. In doubt it has not.
+    /// Whether every request that meets these requirements also meets `other`. Returns false when in doubt.
     func imply(_ other: AccessRequirements) -> Bool {
-        // An allowed network can be an exception from a denied one, so a list of them does not imply a mere `deny`.
+        // An allowed network can be an exception to a denied one, so an allow list does not imply a plain `deny`.
         let impliesAddresses =
             other.allow.isEmpty && other.deny.isEmpty
             || allow.isEmpty == other.allow.isEmpty && Self.isSubset(allow, of: other.allow)
@@ -26,7 +26,7 @@ struct AccessRequirements {
             && Self.narrows(consumers, other.consumers) && Self.isSubset(other.rateLimits, of: rateLimits)
     }
 
-    /// For lists of alternatives, where an empty one admits everybody.
+    /// Whether `alternatives` admits no more than `other` does, where an empty list admits everyone.
     private static func narrows(_ own: Members, _ other: Members) -> Bool {
         other.isEmpty || !own.isEmpty && isSubset(own, of: other)
     }
@@ -39,7 +39,7 @@ struct AccessRequirements {
 }
 
 extension AccessRequirements {
-    /// The settings of a route that restrict access. Many routes have the same.
+    /// The settings of a route that restrict access. Many routes have equal settings and share one compiled copy.
     struct Source: Hashable {
         fileprivate let isClosed: Bool
         fileprivate let auth: [AuthMethod]
@@ -48,7 +48,7 @@ extension AccessRequirements {
         fileprivate let deny: [IPNetwork]
         fileprivate let rateLimits: [String]
 
-        /// - Parameter dryRuns: the names of rate limits that refuse nothing.
+        /// - Parameter dryRuns: The names of the rate limits in dry-run mode, which restrict nothing.
         init(_ route: Route, dryRuns: Set<String>) {
             switch route.action {
             case .respond(let response): isClosed = response.status >= 400
@@ -62,7 +62,8 @@ extension AccessRequirements {
         var isOpen: Bool { !isClosed && auth.isEmpty && allow.isEmpty && deny.isEmpty && rateLimits.isEmpty }
     }
 
-    /// Only requirements of one compiler can be compared.
+    /// Compiles and deduplicates access requirements. Only results of the same compiler are comparable, because each
+    /// compiler assigns its own IDs.
     struct Compiler {
         private let memory: PlanMemory
         private var numbers: [AnyHashable: Int32] = [:]

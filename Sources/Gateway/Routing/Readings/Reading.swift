@@ -1,24 +1,25 @@
-/// A way in which a backend can read a request differently from the gateway, as a combination of steps. The empty set is the
-/// gateway's own reading.
+/// A set of transformations by which a backend may interpret a request differently from the gateway. The empty set is
+/// the gateway's own interpretation.
 struct Reading: OptionSet {
     let rawValue: UInt8
 
     /// `%2F` separates segments, as in nginx and WSGI servers.
     static let slashes = Reading(rawValue: 1 << 0)
-    /// `%5C` separates segments, as on Windows. The parser refuses a backslash that is not encoded.
+    /// `%5C` separates segments, as on Windows. The request parser rejects a backslash that is not percent-encoded.
     static let backslashes = Reading(rawValue: 1 << 1)
     /// `;` and the rest of its segment are removed before the path is decoded, as in Tomcat.
     static let rawParameters = Reading(rawValue: 1 << 2)
-    /// Parameters are removed after decoding, so that `%3B` begins one and a decoded separator ends it.
+    /// Path parameters are removed after decoding, so that `%3B` starts a parameter and a decoded separator ends it.
     static let decodedParameters = Reading(rawValue: 1 << 3)
     /// The case of ASCII letters in the path is ignored, as in Express.
     static let pathCase = Reading(rawValue: 1 << 4)
-    /// The case of the method is ignored, as in Flask. The parser already refuses standard methods in another case.
+    /// The case of the method is ignored, as in Flask. The request parser already rejects standard methods that are not
+    /// uppercase.
     static let methodCase = Reading(rawValue: 1 << 5)
     /// A final `%0A` is ignored, as by `$` in the regular expressions of PCRE and Python.
     static let finalNewline = Reading(rawValue: 1 << 6)
 
-    /// Every combination of the steps except the empty one. A combination comes after all of its parts.
+    /// All non-empty subsets of these transformations. Each subset comes after all of its own subsets.
     var combinations: Combinations { Combinations(steps: rawValue) }
 
     struct Combinations: Sequence, IteratorProtocol {
@@ -43,7 +44,7 @@ extension Reading {
         }
     }
 
-    /// The steps that can change a path in its normal form.
+    /// Creates the set of transformations that could change the given normalized path.
     @inline(__always)
     init(changing path: RawSpan) {
         self = []
@@ -72,12 +73,14 @@ extension Reading {
         }
     }
 
-    /// Writes the normal form of `path` as it is read this way, and returns its length.
+    /// Writes the normalized form of `path` under this interpretation, and returns its length.
     ///
-    /// No dot segment can arise here, because `PathNormalizer` refuses dots next to an encoded separator or before a semicolon.
+    /// No dot segment can arise here, because `PathNormalizer` rejects dots next to an encoded separator or before a
+    /// semicolon.
+    ///
     /// - Parameters:
-    ///   - path: as backends receive it. The normal form would not tell `;` from `%3B`.
-    ///   - output: `PathNormalizer.growth` times as long as the path.
+    ///   - path: The path as backends receive it. The normalized form would not distinguish `;` from `%3B`.
+    ///   - output: A buffer that is `PathNormalizer.growth` times as long as the path.
     func write(_ path: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int {
         output[0] = .slash
         var (index, end) = (1, 1)
@@ -113,7 +116,8 @@ extension Reading {
         return end
     }
 
-    /// The same route with its paths read this way. Not for the request path.
+    /// Returns a copy of the route with this interpretation applied to its paths. This allocates, so do not call it on
+    /// the hot path.
     func applied(to route: Route) -> Route {
         var route = route
         route.paths = route.paths.map { [type = route.pathType] path in
@@ -123,7 +127,7 @@ extension Reading {
         return route
     }
 
-    /// Not for the request path.
+    /// Returns `path` under this interpretation. This allocates, so do not call it on the hot path.
     func text(of path: UnsafeRawBufferPointer) -> String {
         String(unsafeUninitializedCapacity: PathNormalizer.growth * path.count) {
             write(path, into: UnsafeMutableRawBufferPointer($0))

@@ -1,30 +1,33 @@
-/// Finds a reading of a request that reaches access rules which the request's own route lacks.
+/// Detects requests that could bypass access rules because a backend interprets the path as that of a better-protected
+/// route.
 ///
-/// A backend that reads the paths of requests in some way reads its own paths the same way. So each reading is matched against
-/// routes whose paths were read like that, too.
+/// A backend that transforms request paths treats its own paths the same way, so each interpretation is matched against
+/// routes whose paths have been transformed likewise.
 struct ReadingCheck {
     struct Conflict {
         var reading: Reading
-        /// The target that this reading reaches.
+        /// The index of the route plan that the request matches under this interpretation.
         var target: Int32
     }
 
     private struct Target {
         var requirements: UnsafePointer<AccessRequirements>
-        /// The steps that the route's backends may take.
+        /// The path transformations that the route's backends may apply, according to its `pathReadings`.
         var steps: Reading
     }
 
     private let targets: UnsafeBufferPointer<Target>
-    /// The steps that change the path of any route.
+    /// The transformations that change the path of at least one route.
     private let routeSteps: Reading
-    /// The steps that change the path of a protected route. With them even a plain request can reach that route.
+    /// The transformations that change the path of a protected route. Under these, even an ordinary request path can
+    /// match that route.
     private let protectedSteps: Reading
-    /// The index is the raw value of a combination of `routeSteps`.
+    /// A route matcher for each subset of `routeTransformations`, indexed by the subset's raw value.
     private let matchers: UnsafeBufferPointer<RouteMatcher>
 
-    /// Nil if no request can have a conflict, as in a configuration without access rules.
-    /// - Parameter matcher: of these routes.
+    /// Returns nil if no request can have a conflict, as in a configuration without access rules.
+    ///
+    /// - Parameter matcher: The matcher for the untransformed `routes`.
     init?(_ routes: [Route], rateLimits: [RateLimit], matcher: RouteMatcher, in memory: PlanMemory) {
         let dryRuns = Set(rateLimits.filter(\.isDryRun).map(\.name))
         let sources = routes.map { AccessRequirements.Source($0, dryRuns: dryRuns) }
@@ -54,7 +57,10 @@ struct ReadingCheck {
         self.matchers = memory.copy(matchers)
     }
 
-    /// - Parameter own: the target that the gateway's own reading of the request reaches.
+    /// Returns an interpretation under which the request matches a stricter route, or nil if there is none.
+    ///
+    /// - Parameter matched: The index of the route plan that the request matches under the gateway's own
+    ///   interpretation.
     @inline(__always)
     func conflict(of request: MatchedRequest, _ fields: borrowing FieldTable, with own: Int32) -> Conflict? {
         var steps = protectedSteps.union(Reading(changing: request.path.bytes))
@@ -64,8 +70,8 @@ struct ReadingCheck {
         return steps.isEmpty ? nil : search(steps, request, fields, targets[Int(own)])
     }
 
-    /// Whether the conflicting route takes the request, so that it need not be refused. Servlet containers append `;jsessionid=…`
-    /// to their own links, so a parameter in the last segment is ordinary traffic.
+    /// Whether the request should go to the conflicting route instead of being refused. Servlet containers append
+    /// `;jsessionid=…` to their own links, so a parameter in the last segment is ordinary traffic.
     @inline(never)
     func isTaken(
         by conflict: Conflict, insteadOf own: Int32, _ request: MatchedRequest, _ fields: borrowing FieldTable

@@ -2,9 +2,9 @@ import Posix
 import TLS
 import VirtualIP
 
-/// By which nodes give each other the key for secrets, over connections that are encrypted themselves.
+/// A peer message with which nodes share the key that encrypts secrets. It is sent only over encrypted connections.
 package enum EncryptionKeyNote: Sendable {
-    /// Whoever has the key with this `id` is to send it.
+    /// Asks any peer that has the key with this ID to send it.
     case ask(UInt64)
     case give(SealingKey)
 

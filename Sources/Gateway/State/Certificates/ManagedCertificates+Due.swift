@@ -2,15 +2,17 @@ import Posix
 import TLS
 
 extension ManagedCertificates {
-    /// The name whose certificate is to be ordered next; nil while nothing is due.
+    /// Returns the name whose certificate should be ordered next, or nil if none is due.
+    ///
     /// - Parameters:
-    ///   - key: of the secrets that can be opened; what was sealed with another one is lost.
-    ///   - revision: of the configuration.
+    ///   - keyID: The ID of the available encryption key. A certificate whose private key was sealed with another key
+    ///     is unusable and must be ordered again.
+    ///   - revision: The revision of the active configuration.
     package func next(
         of wanted: [ManagedName], key: UInt64, revision: Revision, at now: WallTime
     ) -> ManagedName? {
         let due = wanted.filter { isDue($0, key: key, at: now) && mayTry($0.name, revision, at: now) }
-        // Those without any come first.
+        // Names without a certificate come first, followed by those that expire soonest.
         return due.min { endSeconds(of: $0) < endSeconds(of: $1) }
     }
 
@@ -22,7 +24,8 @@ extension ManagedCertificates {
             || now.millisecondsSince1970 / 1000 >= entry.renewalSeconds
     }
 
-    /// After a failure there is a pause, which a new configuration makes short.
+    /// Returns whether the backoff after the last failure for `name` has elapsed. A new configuration revision shortens
+    /// the backoff to the minimum.
     package func mayTry(_ name: String, _ revision: Revision, at now: WallTime) -> Bool {
         guard let failure = failures[name], now < failure.nextAt else { return true }
         let age = now.millisecondsSince1970 - failure.at.millisecondsSince1970
@@ -30,11 +33,11 @@ extension ManagedCertificates {
     }
 
     private static let shortestPause = Nanoseconds.seconds(60)
-    /// Authorities allow five failures an hour.
+    /// The initial backoff after a failure that ends the order. CAs allow five failed validations per hour.
     private static let pauseAfterRefusal = Nanoseconds.seconds(300)
     private static let longestPause = Nanoseconds.seconds(3600)
 
-    /// What is kept of one more failure.
+    /// Returns the record for another consecutive failure, with the retry time set by exponential backoff.
     package func failure(
         _ failure: ACMEFailure, of name: String, revision: Revision, at now: WallTime
     ) -> CertificateFailure {
@@ -48,7 +51,8 @@ extension ManagedCertificates {
             revision: revision)
     }
 
-    /// What nobody wants any more and clients would refuse.
+    /// Returns the names whose records can be removed: those that are no longer configured and whose certificate has
+    /// expired or was never issued.
     package func leftovers(besides wanted: [ManagedName], at now: WallTime) -> [String] {
         let names = Set(wanted.map(\.name))
         let over = entries.filter { $0.value.endSeconds <= now.millisecondsSince1970 / 1000 }.keys

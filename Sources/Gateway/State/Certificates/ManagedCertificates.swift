@@ -2,17 +2,18 @@ import Posix
 import Raft
 import TLS
 
-/// The certificates that the cluster gets by itself, with all that the next leader needs to go on. Private keys are sealed.
+/// The replicated ACME state: the issued certificates and everything that a new leader needs to resume an order.
+/// Private keys are stored encrypted (sealed).
 package struct ManagedCertificates: Equatable, Sendable {
-    /// By the address of the authority's directory. The keys of all are sealed with the same one.
+    /// The ACME accounts, keyed by the CA's directory URL. All account keys are sealed with the same encryption key.
     package internal(set) var accounts: [String: ACMEAccount] = [:]
-    /// The one that is under way: there is never another beside it.
+    /// The order in progress. The cluster runs at most one order at a time.
     package internal(set) var order: CertificateOrder?
-    /// By the one name that each has.
+    /// The issued certificates, keyed by the single host name that each covers.
     package internal(set) var entries: [String: ManagedCertificate] = [:]
-    /// Of those that could not be got, or renewed, since the last that could.
+    /// The failures to issue or renew a certificate since the last success, keyed by host name.
     package internal(set) var failures: [String: CertificateFailure] = [:]
-    /// Of the leader who changed something last: a former one changes nothing more.
+    /// The term of the leader that made the last change. Changes from earlier terms are refused.
     package internal(set) var term = Term.zero
 
     package init() {}
@@ -21,18 +22,17 @@ package struct ManagedCertificates: Equatable, Sendable {
         package static let accounts = 16
         package static let names = 500
         package static let addressBytes = 2_048
-        /// Of a certificate with those of its issuers.
+        /// The maximum size of a certificate together with its intermediates.
         package static let chainBytes = 32 << 10
         package static let keyBytes = 8 << 10
         package static let textBytes = 512
     }
 
-    /// The key that opens what is sealed; nil where nothing is.
+    /// The ID of the encryption key that the private keys are sealed with, or nil if nothing is sealed yet.
     package var sealingKey: UInt64? { accounts.values.first?.key.key }
 }
 
 package struct ACMEAccount: Equatable, Sendable {
-    /// By which the authority knows it.
     package var address: String
     package var key: SealedSecret
 
@@ -47,11 +47,10 @@ package struct ACMEAccount: Equatable, Sendable {
 package struct CertificateOrder: Equatable, Sendable {
     package var name: String
     package var directory: String
-    /// By which the authority knows it.
     package var address: String
-    /// That of the certificate to come.
+    /// The private key of the certificate that is being ordered.
     package var key: SealedSecret
-    /// What all nodes show, if anything.
+    /// The challenge that all nodes must currently serve, if any.
     package var challenge: ACMEChallenge?
 
     package init(name: String, directory: String, address: String, key: SealedSecret, challenge: ACMEChallenge? = nil) {
@@ -65,10 +64,10 @@ package struct CertificateOrder: Equatable, Sendable {
 
 package struct ManagedCertificate: Equatable, Sendable {
     package var directory: String
-    /// In PEM, followed by those of its issuers.
+    /// The certificate followed by its intermediates, in PEM format.
     package var chain: [UInt8]
     package var key: SealedSecret
-    /// Since 1970.
+    /// The start of the validity period, in seconds since the Unix epoch.
     package var startSeconds: Int64
     package var endSeconds: Int64
 
@@ -80,21 +79,23 @@ package struct ManagedCertificate: Equatable, Sendable {
         self.endSeconds = endSeconds
     }
 
-    /// With a third of its life left, whatever that is.
+    /// The time at which to renew, in seconds since the Unix epoch. This is when a third of the validity period
+    /// remains, regardless of its length.
     package var renewalSeconds: Int64 { startSeconds + max(0, endSeconds - startSeconds) / 3 * 2 }
 
-    /// So that the key of one certificate never stands for another's.
+    /// Returns the context that binds a sealed private key to its certificate, so that it cannot be substituted for
+    /// another certificate's key.
     package static func purpose(_ name: String) -> String { "certificate \(name)" }
 }
 
 package struct CertificateFailure: Equatable, Sendable {
-    /// In a row.
+    /// The number of consecutive failures.
     package var count: UInt32
     package var reason: String
     package var help: String
     package var at: WallTime
     package var nextAt: WallTime
-    /// Of the configuration: a new one may have mended what was wrong.
+    /// The configuration revision at the time of the failure. A newer revision may have fixed the cause.
     package var revision: Revision
 
     package init(
@@ -109,16 +110,16 @@ package struct CertificateFailure: Equatable, Sendable {
     }
 }
 
-/// What the leader has come to.
+/// A command with which the leader records its progress in obtaining ACME certificates.
 package struct CertificateChange: Equatable, Sendable {
     package enum Change: Equatable, Sendable {
         case account(directory: String, ACMEAccount)
-        /// Begun, or further than it was.
+        /// An order was started or has advanced.
         case order(CertificateOrder)
-        /// Ends the order.
+        /// The certificate was issued, which completes its order.
         case issued(name: String, ManagedCertificate)
         case failed(name: String, CertificateFailure, endsOrder: Bool)
-        /// No longer wanted, and over.
+        /// Removes the records of names that are no longer configured and have no valid certificate.
         case forget([String])
     }
 

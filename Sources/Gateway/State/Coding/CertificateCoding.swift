@@ -6,7 +6,7 @@ extension BinaryReader {
         try readText("name", limit: Command.Limit.nameBytes)
     }
 
-    /// Of an authority.
+    /// Reads an ACME URL, or another string that has the same length limit.
     fileprivate mutating func readAddress() throws(DecodingFault) -> String {
         try readText("address", limit: ManagedCertificates.Limit.addressBytes)
     }
@@ -150,7 +150,7 @@ extension CertificateChange: BinaryCodable {
     }
 }
 
-/// By name, so that equal states give equal bytes.
+/// Entries are encoded in name order, so that equal states produce identical bytes.
 extension ManagedCertificates: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()
@@ -177,7 +177,7 @@ extension ManagedCertificates: BinaryCodable {
 
     private static let formatVersion: UInt8 = 1
 
-    /// The content of `last-known-certificates`, which only releases before 0.2.0 read.
+    /// Returns the content of the `last-known-certificates` file, which only releases before 0.2.0 read.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.write(Self.formatVersion)

@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension FeatureLevel {
-    /// The version of commands, and of shared keys' changes, that came with the level.
+    /// The format version of commands and key-value changes at this feature level.
     var commandFormat: UInt8 {
         switch self {
         case .released: 3
@@ -13,7 +13,7 @@ extension FeatureLevel {
 }
 
 extension Command {
-    /// The lowest level whose programs read all of the command.
+    /// The lowest feature level at which the whole command can be represented.
     package var neededLevel: FeatureLevel {
         switch self {
         case .raiseLevel(let level, _, _): level
@@ -27,8 +27,8 @@ extension Command {
         }
     }
 
-    /// The command as Raft replicates it: the format's version, the kind, the payload. It is written in the oldest version
-    /// that holds it, so that whoever can read it does.
+    /// Encodes the command for the Raft log as format version, kind and payload. It uses the oldest format that can
+    /// represent the command, so that as many versions as possible can read it.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.level = neededLevel
@@ -80,7 +80,7 @@ extension Command {
         return writer.bytes
     }
 
-    /// Reads a command; any bytes whatever give a command or a fault.
+    /// Decodes a command. Arbitrary input either decodes or throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
         try reader.expectLevel(\.commandFormat)
@@ -165,7 +165,7 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    /// Reads the version and with it the level at which the rest was written.
+    /// Reads the format version and sets `level` to the feature level at which the rest was written.
     mutating func expectLevel(_ format: KeyPath<FeatureLevel, UInt8>) throws(DecodingFault) {
         let version = try read(UInt8.self)
         guard let level = FeatureLevel.allCases.first(where: { $0[keyPath: format] == version }) else {
@@ -207,7 +207,7 @@ extension ConfigurationChange: BinaryCodable {
 }
 
 extension BinaryReader {
-    /// Why a configuration was changed; released programs had no place for it.
+    /// Reads the operator's description of a configuration change. The format of feature level 1 has no such field.
     mutating func readMessage() throws(DecodingFault) -> String {
         level >= .second ? try readText("message", limit: Command.Limit.messageBytes) : ""
     }

@@ -77,7 +77,8 @@ extension PasswordHash: BinaryCodable {
     package func write(to writer: inout BinaryWriter) { writer.write(text) }
 }
 
-/// The password of a consumer, apart from the consumer: those were written first without any.
+/// A consumer's password hash in a snapshot. Passwords are encoded in a separate section because the consumer format
+/// has no field for them.
 struct NamedPassword: BinaryCodable {
     let name: String
     let password: PasswordHash
@@ -104,7 +105,7 @@ struct NamedPassword: BinaryCodable {
     }
 }
 
-/// By name, so that equal states give equal bytes.
+/// Consumers are encoded in name order, so that equal states produce identical bytes.
 extension Consumers: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()

@@ -25,7 +25,7 @@ extension IssuerKeys.Entry: BinaryCodable {
     }
 }
 
-/// By URL, so that equal states give equal bytes.
+/// Issuers are encoded in URL order, so that equal states produce identical bytes.
 extension IssuerKeys: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         self.init()

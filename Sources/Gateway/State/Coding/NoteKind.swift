@@ -1,6 +1,6 @@
-/// The first byte of a note, which one node sends to another outside of the log.
+/// The first byte of a message that one node sends to another outside the Raft log.
 ///
-/// A `MigrationNote` has none. It begins with its version, which is below all of these.
+/// A `MigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
 package enum NoteKind: UInt8 {
     case supplement = 0xF0
     case limits = 0xF1

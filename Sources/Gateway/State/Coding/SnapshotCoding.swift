@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 extension FeatureLevel {
-    /// The version of the cluster's state in snapshots that came with the level.
+    /// The format version of the cluster state in snapshots at this feature level.
     fileprivate var stateFormat: UInt8 {
         switch self {
         case .released: 7
@@ -13,7 +13,7 @@ extension FeatureLevel {
     }
 }
 
-/// What stands behind the consumers, each part behind its tag.
+/// Identifies an optional section that follows the consumers in a snapshot.
 private enum LaterPart: UInt8 {
     case passwords = 1
     case cachePurges = 2
@@ -22,9 +22,9 @@ private enum LaterPart: UInt8 {
 }
 
 extension ClusterState {
-    /// The state as a snapshot. Equal states give equal bytes.
+    /// Encodes the state for a snapshot. Equal states produce identical bytes.
     ///
-    /// There is no checksum in it: the snapshot file and the frames that carry it have theirs.
+    /// The encoding has no checksum, because the snapshot file and the frames that carry it have their own.
     package func encoded() -> [UInt8] {
         var writer = BinaryWriter()
         writer.level = level
@@ -44,7 +44,8 @@ extension ClusterState {
         writer.write(scaling)
         writer.write(loans.changes)
         writer.write(list: loans.all.sorted { Right($0.key) < Right($1.key) }.map(KeyedLoan.init))
-        // What came later stands at the end, so that snapshots without it are as they were before there was any.
+        // Newer sections come last and are omitted when empty, so that a state that does not use them still encodes in
+        // the older layout.
         let passwords = NamedPassword.all(of: consumers)
         let hasPurges = cachePurges.count > 0
         let hasCertificates = certificates != ManagedCertificates()
@@ -73,14 +74,15 @@ extension ClusterState {
         return writer.bytes
     }
 
-    /// Reads a snapshot; any bytes whatever give a state or a fault.
+    /// Decodes the state from a snapshot. Arbitrary input either decodes or throws, and never traps.
     package init(decoding bytes: [UInt8]) throws(DecodingFault) {
         var reader = BinaryReader(bytes)
         try reader.expectLevel(\.stateFormat)
         level = reader.level
         configuration = try reader.readOptional("configuration")
         history = try reader.readList("history", limit: Limit.history)
-        // Registrations and names add to the backends of the configuration, so only the bytes limit their sum.
+        // Registered and DNS-resolved backends come on top of the configured ones, so only the input size bounds their
+        // total.
         for one in try reader.readList(of: KeyedBackend.self, "backends", limit: .max) {
             backends[one.key] = one.record
         }

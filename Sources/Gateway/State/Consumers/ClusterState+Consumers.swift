@@ -35,7 +35,7 @@ extension ClusterState {
     }
 }
 
-/// What happened to a consumer. The raw values are parts of snapshots.
+/// The kind of change to a consumer that the journal records. The raw values are part of the snapshot format.
 package enum ConsumerEvent: UInt8, Hashable, Sendable {
     case put = 1
     case removed = 2

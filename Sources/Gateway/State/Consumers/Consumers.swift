@@ -1,7 +1,7 @@
 import Posix
 import TLS
 
-/// Who may ask for what routes keep for some.
+/// The API clients that can authenticate to protected routes, keyed by name.
 package struct Consumers: Equatable, Sendable {
     package internal(set) var entries: [String: Consumer] = [:]
 
@@ -16,18 +16,18 @@ package struct Consumers: Equatable, Sendable {
 }
 
 package struct Consumer: Equatable, Sendable {
-    /// Sorted.
+    /// The groups that the consumer belongs to, sorted by name.
     package var groups: [String]
-    /// The oldest first. Each suffices.
+    /// The consumer's API keys, oldest first. Any one of them authenticates the consumer.
     package var keys: [ConsumerKey] = []
     package var password: PasswordHash?
 
     package init(groups: [String]) { self.groups = groups }
 }
 
-/// What is kept of a key: nobody can show it who has only that.
+/// The stored form of an API key. It holds only a digest, from which the key cannot be recovered.
 package struct ConsumerKey: Equatable, Sendable {
-    /// How the key begins, so that people can tell theirs apart.
+    /// The first characters of the key, by which users can tell their keys apart.
     package var id: String
     package var digest: SecretDigest
     package var madeAt: WallTime
@@ -45,27 +45,26 @@ package struct ConsumerKey: Equatable, Sendable {
     }
 }
 
-/// A key as a client shows it. It is told once and kept nowhere.
+/// An API key in plaintext, as a client presents it. It is revealed once and never stored.
 package struct ConsumerSecret: Sendable {
     package let text: String
 
-    /// With 256 random bits.
+    /// Generates a key with 256 random bits.
     package static func random() -> ConsumerSecret {
         let letters = Array("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz")
         return ConsumerSecret(text: prefix + String((0..<43).map { _ in letters.randomElement()! }))
     }
 
-    /// Programs that look for secrets in files know it by that.
+    /// The prefix by which secret scanners recognize a gwnode API key.
     private static let prefix = "gw_"
     private static let shownLetters = 6
 
     package var id: String { String(text.prefix(Self.prefix.count + Self.shownLetters)) }
 }
 
-/// What somebody wants to be different about one consumer.
 package struct ConsumerChange: Equatable, Sendable {
     package enum Change: Equatable, Sendable {
-        /// Makes the consumer, or gives it other groups.
+        /// Creates the consumer, or replaces its groups if it exists.
         case put(groups: [String])
         case remove
         case addKey(ConsumerKey)

@@ -1,21 +1,22 @@
 import CCrypt
 import Glibc
 
-/// What is kept of a password: enough to know it again, which takes some 25 ms, and too little to find it.
+/// A salted yescrypt hash of a password. Verifying a password against it takes about 25 ms.
 package struct PasswordHash: Equatable, Sendable {
     package enum Limit {
-        /// In characters. libcrypt takes 511 bytes.
+        /// The allowed password length in characters. libcrypt accepts at most 511 bytes.
         package static let password = 8...100
         package static let textBytes = Int(CRYPT_OUTPUT_SIZE)
     }
 
-    /// As system files have it: method, cost, salt and hash.
+    /// The hash in crypt(5) format: method, cost, salt and digest.
     package let text: String
 
-    /// Of what was kept.
+    /// Wraps a hash that was stored earlier.
     package init(text: String) { self.text = text }
 
-    /// With a salt of its own, by yescrypt at the cost that libcrypt has for it. Nil where there is not enough memory.
+    /// Hashes `password` with yescrypt, using a random salt and libcrypt's default cost. Returns nil if there is not
+    /// enough memory.
     package init?(of password: String) {
         guard let setting = crypt_gensalt_ra("$y$", 0, nil, 0) else { return nil }
         defer { free(setting) }
@@ -23,12 +24,13 @@ package struct PasswordHash: Equatable, Sendable {
         self.text = text
     }
 
-    /// Takes the place of the hash that nobody has, so that a name that is unknown takes no less time than others.
+    /// A dummy hash to verify against when the user name is unknown, so that response times do not reveal which names
+    /// exist.
     package static let decoy = PasswordHash(
         text: "$y$j9T$Qm7sT2kLx9ZbNf4WcVhR8/$D92VLM9bogcufKTQgEZiEzaSVEmVHCyv.ApfPb5o/k9")
 
     package func matches(_ password: [UInt8]) -> Bool {
-        // For libcrypt a zero ends the text.
+        // Reject NUL bytes, because libcrypt would truncate the password at the first one.
         !password.contains(0) && Self.hash(password, by: text) == text
     }
 

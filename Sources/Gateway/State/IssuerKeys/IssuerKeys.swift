@@ -1,10 +1,11 @@
 import Posix
 
-/// Keys of issuers by the URL from which they are. Nodes that start, or that can not reach an issuer, verify tokens by them.
+/// The replicated public keys of JWT issuers, keyed by the URL that they were fetched from. A node verifies tokens with
+/// them when it has just started or cannot reach the issuer.
 package struct IssuerKeys: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var keys: PublishedKeys
-        /// When the issuer had them last, as far as the cluster was told.
+        /// The last time at which the issuer is known to have published these keys, according to the replicated state.
         package var at: WallTime
 
         package init(_ keys: PublishedKeys, at: WallTime) {
@@ -18,17 +19,18 @@ package struct IssuerKeys: Equatable, Sendable {
         package static let urlBytes = 2048
     }
 
-    /// For which keys count after the issuer had them.
+    /// How long keys remain valid after the issuer was last seen to publish them.
     package static let lifetime = Nanoseconds.seconds(86_400)
-    /// From one entry of the log to the next that says the same.
+    /// The minimum time between two log entries that only confirm an issuer's unchanged keys.
     private static let confirmation = Nanoseconds.seconds(3600)
 
     package internal(set) var entries: [String: Entry] = [:]
 
     package init() {}
 
-    /// What the leader has to tell the cluster; nil for nothing.
-    /// - Parameter read: what it got from the issuers.
+    /// Returns the next change that the leader should propose, or nil if the replicated keys are up to date.
+    ///
+    /// - Parameter fetched: The keys that the leader has fetched from the issuers.
     package func change(to read: [String: Entry], at now: WallTime) -> IssuerKeysChange? {
         for (url, entry) in entries where entry.at + Self.lifetime <= now {
             return IssuerKeysChange(url: url, keys: nil, at: now)
@@ -47,7 +49,7 @@ package struct IssuerKeys: Equatable, Sendable {
     }
 }
 
-/// An issuer has these keys; or none that count any more.
+/// A command that stores an issuer's keys, or removes its expired keys if `keys` is nil.
 package struct IssuerKeysChange: Equatable, Sendable {
     package var url: String
     package var keys: PublishedKeys?

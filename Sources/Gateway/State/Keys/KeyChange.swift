@@ -1,21 +1,21 @@
 import Posix
 
-/// Sets or deletes one key, if it is as the proposer expects.
+/// A command that sets or deletes one key in the key-value store if its condition is met.
 package struct KeyChange: Equatable, Sendable {
     package var key: KeyName
-    /// At most `KeySpace.Limit.valueBytes`; nil deletes the key.
+    /// The new value, of at most `KeyValueStore.Limit.valueBytes`, or nil to delete the key.
     package var value: [UInt8]?
     package var condition: Condition
     package var at: WallTime
 
-    /// How the key has to be for the change to happen: compare-and-set.
+    /// The precondition of a compare-and-set on a key.
     package enum Condition: Equatable, Sendable {
         case any
         case absent
         case present
         case unchangedSince(KeyRevision)
 
-        /// `current` is the key's revision, nil where there is none.
+        /// - Parameter current: The key's current revision, or nil if the key does not exist.
         func allows(_ current: KeyRevision?) -> Bool {
             switch self {
             case .any: true

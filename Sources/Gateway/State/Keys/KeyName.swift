@@ -1,11 +1,10 @@
 import Posix
 
-/// The name of a key: 1 to `KeySpace.Limit.nameBytes` letters, digits, `-`, `_`, `.` and `/`, with something other than
-/// `.` and `..` on both sides of each slash, so that it is a path of a URL as it stands.
+/// A validated key name of 1 to `KeyValueStore.Limit.nameBytes` letters, digits, `-`, `_`, `.` and `/`. No
+/// slash-separated segment may be empty, `.` or `..`, so the name can be used in a URL path without escaping.
 package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let text: String
 
-    /// Nil when `text` is no such name.
     package init?(_ text: String) {
         guard 1...KeySpace.Limit.nameBytes ~= text.utf8.count, text.utf8.allSatisfy(Self.isAllowed) else { return nil }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
@@ -13,12 +12,11 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
         self.text = text
     }
 
-    /// Whether a key can begin with `text`.
     package static func isPrefix(_ text: String) -> Bool {
         text.utf8.count <= KeySpace.Limit.nameBytes && text.utf8.allSatisfy(isAllowed)
     }
 
-    /// What a name has to be, for people who gave another one.
+    /// Describes the syntax of key names, for error messages and API documentation.
     package static let rule =
         "1 to \(KeySpace.Limit.nameBytes) letters, digits, `-`, `_`, `.` and `/`, as in deploy/lock"
 
@@ -36,11 +34,12 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
     package var description: String { text }
 }
 
-/// Counts the changes to the key space; the first one is 1. A key has the revision of its last change.
+/// The sequence number of a change to the key-value store, starting at 1. Each key carries the revision of its last
+/// change.
 package struct KeyRevision: Comparable, Sendable, CustomStringConvertible {
     package var number: UInt64
     package init(_ number: UInt64) { self.number = number }
-    /// Before the first change.
+    /// The revision of a store that has never been changed.
     package static let none = KeyRevision(0)
     package var next: KeyRevision { KeyRevision(number + 1) }
     package static func < (left: KeyRevision, right: KeyRevision) -> Bool { left.number < right.number }

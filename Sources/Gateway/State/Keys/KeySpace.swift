@@ -1,28 +1,29 @@
 import Posix
 
-/// Small facts that the machines around the gateway share: deploy locks, feature flags, registrations.
+/// A small replicated key-value store for systems around the gateway to share data such as deploy locks, feature flags
+/// and registrations.
 ///
-/// Not part of `ClusterState`, which every thread gets a copy of whenever it changes: keys may change thousands of
-/// times a second, and nothing that the gateway serves depends on them.
+/// It is not part of `ClusterState`, which is copied to every thread on each change. Keys may change thousands of times
+/// a second, and nothing that the gateway serves depends on them.
 package struct KeySpace: Equatable, Sendable {
-    /// Upper limits on what is kept, low enough for every snapshot to carry all of it.
+    /// Upper bounds on the store, which are low enough for every snapshot to include all of it.
     package enum Limit {
         package static let keys = 4096
         package static let nameBytes = 128
         package static let valueBytes = 16 << 10
-        /// Of names and values taken together.
+        /// The maximum combined size of all key names and values.
         package static let totalBytes = 4 << 20
     }
 
     package private(set) var records: [KeyName: KeyRecord] = [:]
-    /// That of the last change to any key.
+    /// The revision of the last change to any key.
     package private(set) var revision = KeyRevision.none
-    /// Of names and values.
+    /// The combined size of all key names and values.
     package private(set) var bytes = 0
 
     package init() {}
 
-    /// Carries out one change. A refused one changes nothing.
+    /// Applies one change. A refused change leaves the store untouched.
     package mutating func apply(_ change: KeyChange) -> Outcome {
         let current = records[change.key]
         guard change.condition.allows(current?.revision) else {
@@ -52,19 +53,18 @@ package struct KeySpace: Equatable, Sendable {
         record.map { key.text.utf8.count + $0.value.count } ?? 0
     }
 
-    /// The keys that begin with `prefix`, in order.
+    /// Returns the keys that start with `prefix`, sorted by name.
     package func listing(prefix: String) -> KeyListing {
         let found = records.filter { $0.key.text.hasPrefix(prefix) }.sorted { $0.key < $1.key }
         return KeyListing(revision: revision, entries: found.map { ($0.key, $0.value) })
     }
 }
 
-/// What is kept under a key.
 package struct KeyRecord: Equatable, Sendable {
-    /// Bytes that mean nothing to the gateway.
+    /// The stored bytes, which are opaque to the gateway.
     package var value: [UInt8]
     package var revision: KeyRevision
-    /// When it was set, by the clock of the node that proposed it.
+    /// The time at which the key was set, by the clock of the proposing node.
     package var at: WallTime
 
     package init(value: [UInt8], revision: KeyRevision, at: WallTime) {

@@ -1,8 +1,8 @@
 import Posix
 import Raft
 
-/// Members as the operator wants them. What needs the present membership of Raft to be judged is judged by the node
-/// that proposes (`MemberDirectory.objection`); here only what all nodes know alike.
+/// Applies operators' member changes. Only checks that give the same result on every node belong here. Checks that need
+/// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
     mutating func apply(_ change: MemberChange) -> Outcome {
         switch change.wish {
@@ -45,7 +45,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// A node that never described itself can be removed too: it may be a founding member that never ran.
+    /// Marks a node as removed. The node does not need a member record, because it may be a founding member that never
+    /// started.
     private mutating func remove(_ node: NodeID, _ change: MemberChange) -> Outcome {
         if aims[node] == .removed { return .unchanged }
         if aims.values.count(where: { $0 == .removed }) == Limit.removedMembers {
@@ -72,7 +73,7 @@ extension ClusterState {
         return .applied
     }
 
-    /// Drops what is kept of removed nodes that Raft no longer counts as members.
+    /// Deletes the records and health reports of removed nodes that have left the Raft membership.
     mutating func forgetMembers(_ nodes: [NodeID], at time: WallTime) -> Outcome {
         let gone = nodes.filter { aims[$0] == .removed }
         let reported = forgetReports(of: gone, at: time)

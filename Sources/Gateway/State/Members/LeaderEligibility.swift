@@ -1,19 +1,20 @@
 import Raft
 
-/// Decides which nodes cannot do a leader's job, and who takes over when one of them is elected nevertheless.
+/// Determines which nodes are ineligible to lead, and which node takes over if one of them is elected anyway.
 ///
-/// A drained or unfit node serves clients if it must, so it ranks above both kinds here. An outdated node ranks lowest: no
-/// response is better than one that ignores the access rules in force.
+/// A drained or unfit node can still serve clients if it must, so it ranks above witnesses and outdated nodes. An
+/// outdated node ranks lowest, because sending no response is better than ignoring the active access rules.
 package struct LeaderEligibility: Equatable, Sendable {
-    /// These nodes cannot hold the virtual addresses, and another node can.
+    /// The nodes that cannot hold virtual addresses. The set is empty unless some other node can hold them.
     package private(set) var witnesses: Set<NodeID> = []
-    /// These nodes run a program below the cluster's feature level, or have the state that such a program left.
+    /// The nodes whose version is below the cluster's feature level, or whose state was left incomplete by such a
+    /// version.
     package private(set) var outdated: Set<NodeID> = []
     private var nodes: [NodeID: NodeCapabilities] = [:]
 
     package init() {}
 
-    /// - Parameter nodes: The members whose capabilities are known, alive or not.
+    /// - Parameter nodes: The members whose capabilities are known, whether or not they are reachable.
     package init(_ nodes: [NodeID: NodeCapabilities], level: Int, hasAddresses: Bool) {
         self.nodes = nodes
         outdated = Set(nodes.filter { $0.value.newestLevel < level || $0.value.hasSkippedChanges }.keys)
@@ -23,27 +24,32 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     package var ineligible: Set<NodeID> { witnesses.union(outdated) }
 
-    /// Raft's candidates of last resort. Raft knows only two ranks, so the line is drawn below the best of `successors`.
+    /// Returns the nodes that Raft should elect only as a last resort. Raft has only two priorities, so the cutoff is
+    /// placed just below the best-ranked node in `successors`.
     package func lastResorts(avoiding avoided: Set<NodeID>, successors: [NodeID]) -> Set<NodeID> {
         if witnesses.isEmpty && outdated.isEmpty { return avoided }
         let tiers = [avoided.union(ineligible), ineligible, outdated]
         return tiers.first { !$0.isSuperset(of: successors) } ?? tiers[0]
     }
 
-    /// The node to which a witness hands leadership; nil if `raft` is no leading witness, or no node can take over.
+    /// Returns the node to which a leading witness should transfer leadership. Returns nil if `raft` is not a leading
+    /// witness or no node can take over.
     package func successor(ofWitness raft: Status, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
         guard raft.role == .leader, witnesses.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { peer in
-            // The previous leader can look reachable for a second after its machine died, but it has matched nothing.
+            // The previous leader can look reachable for a second after its machine died, but its match index is still
+            // zero.
             guard peer.matched > .zero, reachable.contains(peer.id), mayLead(peer.id, raft, state) else { return false }
-            // A drained node of a released program does not know witnesses, and would hand leadership back.
+            // A drained node of an older version does not know about witnesses and would transfer leadership straight
+            // back.
             return nodes[peer.id]?.canHoldAddresses ?? !state.drained.contains(peer.id)
         }
         let undrained = candidates.filter { !state.drained.contains($0.id) }
         return (undrained.isEmpty ? candidates : undrained).max { ($0.matched, $1.id) < ($1.matched, $0.id) }?.id
     }
 
-    /// The node that asks an outdated leader for leadership; nil if the leader is not outdated, or no node can take over.
+    /// Returns the node that should request leadership from an outdated leader. Returns nil if the leader is not
+    /// outdated or no node can take over.
     package func successor(ofOutdatedLeader raft: Status, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
         guard let leader = raft.leader, outdated.contains(leader) else { return nil }
         func rank(_ node: NodeID) -> (Int, NodeID) {

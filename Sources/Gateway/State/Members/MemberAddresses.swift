@@ -1,9 +1,9 @@
 import Posix
 
-/// A virtual address moves from node to node, so it can not be one by which a node itself is reached: whoever claims it cuts
-/// that node off.
+/// Checks that no virtual address is also a node's own address. A virtual address moves between nodes, so claiming it
+/// would cut that node off.
 extension NodeConfiguration {
-    /// Why `addresses` can not be virtual ones, each in one line; empty when they can.
+    /// Returns one error message for each of `addresses` that is a member's own address.
     package func objections(toVirtual addresses: [IPAddress], members: MemberDirectory) -> [String] {
         guard movesRealAddresses else { return [] }
         return addresses.compactMap { address in
@@ -14,7 +14,7 @@ extension NodeConfiguration {
         }
     }
 
-    /// Why `record` can not become a member while these are virtual addresses.
+    /// Returns an error message if the new member `record` uses one of the virtual `addresses`, and nil otherwise.
     package func objection(toMember record: MemberRecord, virtual addresses: [IPAddress]) -> String? {
         guard movesRealAddresses else { return nil }
         return [record.raft, record.admin].compactMap(Self.ip).first(where: addresses.contains).map { address in

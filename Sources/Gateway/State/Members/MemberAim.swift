@@ -1,33 +1,33 @@
 import Posix
 import Raft
 
-/// What the operator wants a member to be. Founding members have none until the operator wants something of them.
+/// The role that an operator wants a member to have. Founding members have none until an operator changes them.
 ///
-/// The leader brings Raft's membership there, one `MembershipStep` after the other, so that an aim outlives any
-/// leader that was about to follow it. The raw value is the name in the API.
+/// The leader reconciles the Raft membership with the desired roles, one `MembershipStep` at a time. Because the roles
+/// are replicated, a change survives the failure of the leader that started it. The raw value is the name in the API.
 package enum MemberAim: String, Hashable, Sendable, CaseIterable {
-    /// A learner that becomes a voter once it has caught up.
+    /// The member joins as a learner and becomes a voter once it has caught up.
     case voter
-    /// Has everything but a vote, for good.
+    /// The member permanently replicates the log without voting.
     case learner
-    /// Final: the id is never used again.
+    /// The member is removed permanently, and its ID is never reused.
     case removed
 }
 
-/// A wish of the operator that concerns one member.
+/// A command that carries an operator's request to change one member.
 package struct MemberChange: Equatable, Sendable {
     package enum Wish: Equatable, Sendable {
-        /// `votes` is false for a learner for good.
+        /// Adds a member. If `votes` is false, it stays a learner permanently.
         case add(MemberRecord, votes: Bool)
         case promote(NodeID)
         case remove(NodeID)
-        /// The node shall neither lead nor hold virtual addresses while another can.
+        /// Drains the node, so that it leads or holds virtual addresses only if no other node can.
         case drain(NodeID)
         case undrain(NodeID)
     }
 
     package var wish: Wish
-    /// Who asked for it, for the journal; cut off at `Command.Limit.nameBytes`.
+    /// The client that requested the change, for the journal. Truncated to `ClusterCommand.Limit.nameBytes`.
     package var author: String
     package var at: WallTime
 
@@ -38,9 +38,8 @@ package struct MemberChange: Equatable, Sendable {
     }
 }
 
-/// The wish that another voter leads.
 package struct LeadershipMove: Equatable, Sendable {
-    /// nil: the voter that is closest behind.
+    /// The node that should become leader, or nil for the most up-to-date voter.
     package var target: NodeID?
     package var author: String
     package var at: WallTime
@@ -52,7 +51,7 @@ package struct LeadershipMove: Equatable, Sendable {
     }
 }
 
-/// Why a change of members or of the leader is not made.
+/// The reason why a member change or leadership transfer was refused.
 package enum MemberRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case alreadyMember(NodeID)
     case notMember(NodeID)

@@ -1,20 +1,21 @@
 import Posix
 import Raft
 
-/// Who belongs to the cluster, and where each node is reached, as one node knows it: from its node file, the
-/// replicated state and Raft's membership.
+/// One node's view of the cluster's members and their addresses, merged from its node file, the replicated state and
+/// the Raft membership.
 ///
-/// The node file's addresses win over the replicated ones for the peers that it lists: an operator who moves a node
-/// edits the files, and a moved node could not announce itself to nodes that look for it at its old address.
+/// For peers that the node file lists, its addresses override the replicated ones. An operator who moves a node edits
+/// the node files, and the moved node could not announce its new address to peers that still dial the old one.
 package struct MemberDirectory: Equatable, Sendable {
     package enum Standing: String, Codable, Hashable, Sendable, CaseIterable {
         case voter
         case learner
     }
 
-    /// What is about to change for a member.
+    /// A membership change that is pending for a member.
     package enum Transition: String, Codable, Hashable, Sendable, CaseIterable {
-        /// Wanted, but no member yet, or a learner that will become a voter once it has caught up.
+        /// The node has been added but is not in the Raft membership yet, or it is a learner that becomes a voter once
+        /// it has caught up.
         case joining
         case leaving
     }
@@ -22,7 +23,7 @@ package struct MemberDirectory: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var id: NodeID
         package var name: String
-        /// Empty when nobody has said it yet.
+        /// The member's Raft address, or an empty string if it is not known yet.
         package var raft: String
         package var admin: String
         package var standing: Standing
@@ -30,12 +31,12 @@ package struct MemberDirectory: Equatable, Sendable {
         package var isDrained: Bool
     }
 
-    /// The members and those who are to become members, sorted by id.
+    /// The current and joining members, sorted by ID.
     package let members: [Entry]
-    /// Former members that are told so when they come back.
+    /// The former members, which are told that they were removed if they reconnect.
     package let removed: Set<NodeID>
-    /// Everyone that this node has to find, itself included: the members, and its node file's peers until they are
-    /// known to be removed.
+    /// The Raft addresses of this node and all nodes that it must reach: the members, and the peers in its node file
+    /// unless they are known to be removed.
     private let reachable: [NodeID: String]
 
     package init(node: NodeConfiguration, state: ClusterState, membership: Membership, committed: Membership) {
@@ -43,7 +44,7 @@ package struct MemberDirectory: Equatable, Sendable {
         let listed = Dictionary(node.peers.map { ($0.id, $0) }) { first, _ in first }
         let wanted = state.aims.filter { $0.value != .removed }.keys
         removed = Set(state.aims.filter { $0.value == .removed && !raftMembers.contains($0.key) }.keys)
-        // A node that has yet to hear of the cluster knows no better than its file.
+        // A node that has not received a Raft membership yet can only go by its node file.
         let shown = raftMembers.isEmpty ? Set(listed.keys) : raftMembers.union(wanted)
         members = shown.sorted().map { id in
             let record = state.members[id]
@@ -79,14 +80,15 @@ package struct MemberDirectory: Equatable, Sendable {
 
     package subscript(_ id: NodeID) -> Entry? { members.first { $0.id == id } }
 
-    /// What Raft's transport has to know, without `own`.
+    /// Returns the peer addresses for the Raft transport, excluding `localID`.
     package func addressBook(without own: NodeID) -> [PeerAddress] {
         reachable.filter { $0.key != own && !$0.value.isEmpty }
             .map { PeerAddress(id: $0.key, address: $0.value) }.sorted { $0.id < $1.id }
     }
 
-    /// Why a wish is not worth a proposal, as far as this node can tell: the replicated state, which decides, does
-    /// not know Raft's membership. A wish that slips through waits, harmless, until it can be followed.
+    /// Returns the reason not to propose `request`, or nil if this node sees none. The check runs before the proposal
+    /// because the replicated state, which has the final say, does not know the Raft membership. A request that slips
+    /// through waits harmlessly until it can be carried out.
     package func objection(to wish: MemberChange.Wish) -> MemberRefusal? {
         let stayingVoters = members.filter { entry in
             entry.transition != .leaving && (entry.standing == .voter || entry.transition == .joining)
@@ -109,7 +111,8 @@ package struct MemberDirectory: Equatable, Sendable {
         }
     }
 
-    /// Why `target` can not be made the leader; nil stands for any other voter.
+    /// Returns the reason why leadership cannot be transferred to `target`, or nil if it can. A nil `target` means any
+    /// other voter.
     package func objection(toLeader target: NodeID?, leader: NodeID?, connected: Set<NodeID>) -> MemberRefusal? {
         let voters = members.filter { $0.standing == .voter && $0.transition != .leaving }.map(\.id)
         guard let target else { return voters.contains { $0 != leader } ? nil : .noOtherVoter }

@@ -1,18 +1,20 @@
 import Raft
 
-/// The next thing that a leader does to bring Raft's membership to what the operator wants.
+/// The next action that the leader takes to reconcile the Raft membership with the desired roles.
 ///
-/// Members are added before any is removed, and the leader itself goes last, after it has handed leadership over, so
-/// that removing it costs no more than a planned move.
+/// Members are added before any are removed. The leader itself is removed last, after a leadership transfer, so that
+/// its removal costs no more than a planned move.
 package enum MembershipStep: Equatable, Sendable {
     case change(MembershipChange)
-    /// The leader is to be removed or is drained: another voter has to lead.
+    /// Transfers leadership to another voter, because the leader is drained or about to be removed.
     case handOver(to: NodeID)
-    /// These were removed; what is kept of them can go.
+    /// Deletes the remaining records of these removed members.
     case forget([NodeID])
 
-    /// nil when all is as wanted, or what is missing has to wait for a change under way. Raft itself refuses to give
-    /// a vote to a learner that trails; that step is to be tried again. `able` are the nodes that answer.
+    /// Returns the next step, or nil if the membership is as desired or another change is still in progress. Raft
+    /// itself refuses to promote a learner that lags behind, in which case the step must be retried.
+    ///
+    /// - Parameter reachable: The nodes that currently respond.
     package static func next(
         for state: ClusterState, leader raft: Status, able: Set<NodeID>, eligibility: LeaderEligibility
     ) -> MembershipStep? {
@@ -26,12 +28,12 @@ package enum MembershipStep: Equatable, Sendable {
         if let step = removal(of: leaving, drained: state.drained, eligibility, raft) { return step }
         let gone = wanted(.removed).filter { !membership.contains($0) && state.keepsTraces(of: $0) }
         if !gone.isEmpty { return .forget(Array(gone.prefix(Command.Limit.nodes))) }
-        // Last, because Raft may refuse it for as long as the learner is down.
+        // Promotions come last, because Raft may refuse one for as long as the learner is down.
         return wanted(.voter).first(where: membership.learners.contains).map { .change(.promote($0)) }
     }
 
-    /// A drained leader hands over to any voter that answers and is not drained, but to none that would have to hand
-    /// on in turn.
+    /// Returns the handover from a drained leader to a reachable voter. Voters that are drained or being removed are
+    /// skipped, because they would have to hand over again.
     private static func relief(of raft: Status, _ state: ClusterState, _ able: Set<NodeID>) -> MembershipStep? {
         guard raft.role == .leader, state.drained.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { peer in

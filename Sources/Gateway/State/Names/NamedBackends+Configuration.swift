@@ -7,7 +7,7 @@ extension Upstream {
 }
 
 extension GatewayConfiguration {
-    /// With the backends that names stand for behind those with an address.
+    /// Returns the configuration with each upstream's DNS-resolved backends appended to its static ones.
     package func joined(by named: NamedBackends) -> GatewayConfiguration {
         var joined = self
         for index in joined.upstreams.indices {
@@ -30,7 +30,7 @@ extension GatewayConfiguration {
 }
 
 extension NamedBackends {
-    /// What answers mean for the upstreams of a configuration. A name without an answer is left out.
+    /// Maps DNS answers to the upstreams of `configuration`. Names without an answer are omitted.
     package init(_ configuration: GatewayConfiguration, _ answers: [DNSName: [DNSEndpoint]]) {
         var room = Limit.endpoints
         for upstream in configuration.upstreams where !upstream.names.isEmpty {
@@ -47,7 +47,7 @@ extension NamedBackends {
         }
     }
 
-    /// All names of a configuration, each with what it stands for here.
+    /// Returns every DNS name in `configuration` with the endpoints that are stored for it.
     package func names(of configuration: GatewayConfiguration) -> [DNSName: [DNSEndpoint]] {
         var names: [DNSName: [DNSEndpoint]] = [:]
         for upstream in configuration.upstreams {
@@ -63,7 +63,7 @@ extension NamedBackends {
         return names
     }
 
-    /// The names of a configuration that stand for one of `backends` here.
+    /// Returns the DNS names in `configuration` that resolve to at least one of `backends`.
     package func names(of configuration: GatewayConfiguration, among backends: Set<BackendKey>) -> Set<DNSName> {
         Set(
             configuration.upstreams.flatMap { upstream in
@@ -74,8 +74,8 @@ extension NamedBackends {
             })
     }
 
-    /// What has to change so that this is what `answers` say for the names of `configuration`. A name without an answer keeps
-    /// what it has.
+    /// Returns the changes that update the stored endpoints to `answers` and remove names that are no longer in
+    /// `configuration`. A name without an answer keeps its current endpoints.
     package func changes(to answers: NamedBackends, for configuration: GatewayConfiguration) -> [NamesChange.Name] {
         let wanted = Set(configuration.upstreams.flatMap { upstream in upstream.names.map(upstream.key) })
         let gone = entries.keys.filter { !wanted.contains($0) }.map { NamesChange.Name($0, []) }

@@ -1,6 +1,7 @@
 import Posix
 
-/// A name among the backends of an upstream, as its file has it: `app.internal:8080`, or the name of a service.
+/// Identifies a DNS name among the backends of an upstream, as written in the configuration: `app.internal:8080`, or an
+/// SRV service name.
 package struct BackendNameKey: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var upstream: String
     package var name: String
@@ -14,18 +15,20 @@ package struct BackendNameKey: Hashable, Comparable, Sendable, CustomStringConve
         (left.upstream, left.name) < (right.upstream, right.name)
     }
 
-    /// A route's only backend is an upstream of the same name.
+    /// The DNS name and its upstream. The upstream is omitted if it has the same name, as when a route names its
+    /// backend directly.
     package var description: String { name == upstream ? name : "\(name) of \(upstream)" }
 }
 
-/// What the names of upstreams stand for, the same for all nodes.
+/// The replicated addresses that the DNS names of upstreams resolve to, so that all nodes use the same backends.
 package struct NamedBackends: Equatable, Sendable {
-    /// Each has at least one endpoint. An address that the configuration has, too, is in none.
+    /// The endpoints of each DNS name. Every entry has at least one, and none has an address that is also configured
+    /// statically.
     package internal(set) var entries: [BackendNameKey: [DNSEndpoint]] = [:]
 
     package enum Limit {
         package static let names = 1_000
-        /// Of all names together; the leader tells the cluster of no more.
+        /// The maximum number of endpoints over all names. The leader does not propose more.
         package static let endpoints = 20_000
     }
 
@@ -44,11 +47,11 @@ extension DNSEndpoint {
     func backend(of key: BackendNameKey) -> BackendKey { BackendKey(upstream: key.upstream, address: address) }
 }
 
-/// The leader has other answers than the cluster.
+/// A command with which the leader replicates changed DNS results.
 package struct NamesChange: Equatable, Sendable {
     package struct Name: Equatable, Sendable {
         package var key: BackendNameKey
-        /// Empty: the name is no longer wanted.
+        /// The name's new endpoints. An empty list removes the name.
         package var endpoints: [DNSEndpoint]
 
         package init(_ key: BackendNameKey, _ endpoints: [DNSEndpoint]) {
@@ -94,7 +97,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// A configuration that has the address of a name takes the backend over.
+    /// Removes the resolved addresses that a new configuration lists statically, because the configured backend takes
+    /// precedence.
     mutating func withdrawNames(configuredAs configured: [BackendKey]) {
         let configured = Set(configured)
         for (key, endpoints) in names.entries {

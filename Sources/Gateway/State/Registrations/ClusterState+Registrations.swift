@@ -1,7 +1,7 @@
 import Posix
 
-/// Backends that register themselves. Registered and configured addresses of an upstream never overlap. One that a name
-/// stands for can be registered, too.
+/// Applies changes to self-registered backends. The registered and the configured addresses of an upstream never
+/// overlap, but an address that was resolved from DNS may also be registered.
 extension ClusterState {
     mutating func apply(_ change: RegistrationChange) -> Outcome {
         let present = registrations.entries[change.key]?.registration
@@ -30,7 +30,8 @@ extension ClusterState {
         return .applied
     }
 
-    /// Those that were registered anew since are left out: the leader that counted had not heard of it.
+    /// Removes the registrations with the given serial numbers. A backend that has registered again since has a new
+    /// serial and is kept, because the leader had not seen that registration when it proposed the expiry.
     mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> Outcome {
         let wanted = Set(serials)
         let gone = registrations.entries.filter { wanted.contains($0.value.serial) }.keys.sorted()
@@ -41,7 +42,8 @@ extension ClusterState {
         return gone.isEmpty ? .unchanged : .applied
     }
 
-    /// A configuration that names a registered address takes the backend over.
+    /// Removes the registrations whose address a new configuration lists, because the configured backend takes
+    /// precedence.
     mutating func withdrawRegistrations(configuredAs configured: [BackendKey]) {
         let configured = Set(configured)
         for (key, entry) in registrations.entries.sorted(by: { $0.key < $1.key })
@@ -66,7 +68,7 @@ extension ClusterState {
     }
 }
 
-/// A backend says that it is there, or that something about it has changed.
+/// A command that registers a backend or updates its registration.
 package struct RegistrationChange: Equatable, Sendable {
     package var key: RegistrationKey
     package var registration: Registration
@@ -79,7 +81,6 @@ package struct RegistrationChange: Equatable, Sendable {
     }
 }
 
-/// A backend says that it goes.
 package struct RegistrationRemoval: Equatable, Sendable {
     package var key: RegistrationKey
     package var at: WallTime

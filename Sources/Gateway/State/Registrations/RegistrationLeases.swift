@@ -1,20 +1,22 @@
 import Posix
 import Raft
 
-/// When registrations run out, as the leader counts it.
+/// Tracks on the leader when backend registrations expire.
 ///
-/// Deadlines are the leader's own and not replicated. A new leader grants every registration its whole time anew, so
-/// that an election costs no backend that is alive its place; a dead one stays that much longer.
+/// The deadlines are not replicated. A new leader grants every registration its full TTL again, so an election never
+/// expires a live backend, although a dead one stays registered that much longer.
 package struct RegistrationLeases: Sendable {
     private var term: Term?
-    /// By serial.
+    /// The expiry time of each registration, keyed by its serial number.
     private var deadlines: [UInt64: Instant] = [:]
     private var revision: UInt64?
 
     package init() {}
 
-    /// To be called with what the leader of `term` knows now. `renewed` are serials that were renewed of late; those
-    /// of registrations that are gone or were made anew count for nothing.
+    /// Updates the deadlines while this node is the leader of `term`.
+    ///
+    /// - Parameter renewed: The serial numbers of recently renewed registrations. Those of removed or replaced
+    ///   registrations are ignored.
     package mutating func lead(
         in term: Term, _ registrations: Registrations, renewed: some Sequence<UInt64>, now: Instant
     ) {
@@ -29,10 +31,10 @@ package struct RegistrationLeases: Sendable {
         }
     }
 
-    /// To be called while another node leads, or none.
+    /// Discards all deadlines. Call this while this node is not the leader.
     package mutating func follow() { self = RegistrationLeases() }
 
-    /// The serials that have run out, lowest first.
+    /// Returns the serial numbers of the expired registrations in ascending order.
     package func expired(at now: Instant) -> [UInt64] { deadlines.filter { $0.value <= now }.keys.sorted() }
 
     private mutating func takeOver(_ registrations: Registrations, now: Instant) {
@@ -49,10 +51,10 @@ extension Registration {
     package var timeToLive: Nanoseconds { .seconds(UInt64(timeToLiveSeconds)) }
 }
 
-/// The renewals that this node was asked for of late: it tells the leader of each in several reports, so that one may
-/// be lost on the way.
+/// The registration renewals that this node has received recently. Each is sent to the leader in several consecutive
+/// reports, so that the loss of one report is harmless.
 package struct RecentRenewals: Sendable {
-    /// For which a renewal is told. A registration may live that much longer than its time.
+    /// How long a renewal is repeated in reports. A registration can outlive its TTL by this much.
     package static let span = Nanoseconds.seconds(2)
 
     private var heard: [UInt64: Instant] = [:]
@@ -64,7 +66,7 @@ package struct RecentRenewals: Sendable {
         if heard.count < Registrations.Limit.count || heard[serial] != nil { heard[serial] = now }
     }
 
-    /// Lowest first.
+    /// Returns the serial numbers of the recent renewals in ascending order.
     package mutating func serials(at now: Instant) -> [UInt64] {
         forget(now)
         return heard.keys.sorted()

@@ -1,6 +1,6 @@
 import Posix
 
-/// Names a registration in the whole cluster: what a backend calls itself within an upstream.
+/// Identifies a registration across the cluster by its upstream and the name that the backend chose for itself.
 package struct RegistrationKey: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var upstream: String
     package var id: String
@@ -17,12 +17,12 @@ package struct RegistrationKey: Hashable, Comparable, Sendable, CustomStringConv
     package var description: String { "\(upstream) \(id)" }
 }
 
-/// A backend that says of itself that it is there, for as long as it goes on saying so.
+/// A backend that has registered itself and stays in its upstream for as long as it keeps renewing.
 package struct Registration: Equatable, Sendable {
     package var address: SocketAddress
-    /// As of a configured backend, `BackendEdit.weights`.
+    /// The load-balancing weight, within `BackendEdit.weights` as for a configured backend.
     package var weight: Int
-    /// For which it stays without a renewal, `Registrations.timesToLive`.
+    /// How long the registration lasts unless it is renewed, within `Registrations.ttlRange`.
     package var timeToLiveSeconds: Int
 
     package init(address: SocketAddress, weight: Int, timeToLiveSeconds: Int) {
@@ -32,25 +32,28 @@ package struct Registration: Equatable, Sendable {
     }
 }
 
-/// All registrations. When they run out is not in the replicated state: renewals would fill the log.
+/// All backend registrations in the cluster. Their expiry times are not replicated, because renewals would flood the
+/// log.
 package struct Registrations: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
         package var registration: Registration
-        /// The number of the change that made it so, by which renewals name it.
+        /// The revision at which this entry was last set. Renewals identify the registration by this number.
         package var serial: UInt64
     }
 
     package enum Limit {
-        /// In the whole cluster. Each may be renewed in one report of a node, which has 64 KiB.
+        /// The maximum number of registrations in the cluster. Renewals for all of them must fit in one node report of
+        /// 64 KiB.
         package static let count = 1_000
-        /// What each upstream can have, whatever the others take. Less where that would be half of all.
+        /// The number of registrations that each upstream is guaranteed regardless of the others. It is reduced if the
+        /// reservations would exceed half of `count`.
         static let share = 20
     }
 
     package static let timesToLive = 5...3600
 
     package internal(set) var entries: [RegistrationKey: Entry] = [:]
-    /// Counts the changes; 0 before the first.
+    /// The number of changes to the registrations so far.
     package internal(set) var revision: UInt64 = 0
 
     package init() {}
@@ -59,8 +62,9 @@ package struct Registrations: Equatable, Sendable {
         entries.first { $0.key.upstream == upstream && $0.value.registration.address == address }?.key
     }
 
-    /// Why there is no place for it: those that are left are the shares of other upstreams. Asked before it is proposed, as all
-    /// versions have to apply the same commands.
+    /// Returns a refusal if the remaining capacity is reserved for other upstreams, and nil otherwise. This check runs
+    /// before the command is proposed instead of when it is applied, because all versions must apply a command
+    /// identically.
     package func shortage(for key: RegistrationKey, among upstreams: [String]) -> Refusal? {
         guard entries[key] == nil else { return nil }
         let share = min(Limit.share, Limit.count / 2 / max(upstreams.count, 1))
@@ -84,7 +88,6 @@ package struct Registrations: Equatable, Sendable {
     }
 }
 
-/// Why a registration is not taken or not removed.
 package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case configured(BackendKey)
     case taken(BackendKey, by: String)
@@ -102,7 +105,7 @@ package enum RegistrationRefusal: Error, Equatable, Sendable, CustomStringConver
 }
 
 extension GatewayConfiguration {
-    /// With the registered backends behind the configured ones of their upstreams.
+    /// Returns the configuration with each upstream's registered backends appended to its configured ones.
     package func joined(by registrations: Registrations) -> GatewayConfiguration {
         var joined = self
         for index in joined.upstreams.indices {
@@ -115,7 +118,8 @@ extension GatewayConfiguration {
         return joined
     }
 
-    /// The same with the cluster's secret where an upstream has none of its own.
+    /// Returns the configuration with `secret` as the sticky session secret of each upstream that does not configure
+    /// its own.
     package func sticking(by secret: String?) -> GatewayConfiguration {
         var configuration = self
         for index in configuration.upstreams.indices where configuration.upstreams[index].sticky?.secret == nil {

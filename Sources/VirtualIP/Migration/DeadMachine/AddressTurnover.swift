@@ -1,22 +1,22 @@
 import Posix
 
-/// Which addresses this node has, and which have left it, while its connections to these may still be open. A pure core.
+/// Tracks the addresses that this node holds, and those that it has lost but may still have open connections to.
 package struct AddressTurnover: Sendable {
     package private(set) var held: Set<IPAddress> = []
     private var lost: Set<IPAddress> = []
 
     package init() {}
 
-    /// From now on this node has `addresses`.
-    /// - Returns: those that it did not have before.
+    /// Sets the addresses that this node holds and returns the newly gained ones.
     package mutating func hold(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
         defer { held = addresses }
         lost = lost.union(held).subtracting(addresses)
         return addresses.subtracting(held)
     }
 
-    /// Another node has these addresses, as it shares connections to them.
-    /// - Returns: those whose connections this node has to drop, each once.
+    /// Records that another node holds `addresses`, which is evident because it shares connections to them.
+    ///
+    /// - Returns: The lost addresses whose connections this node must now drop. Each is returned only once.
     package mutating func concede(_ addresses: some Sequence<IPAddress>) -> Set<IPAddress> {
         if lost.isEmpty { return [] }
         let conceded = lost.intersection(addresses)

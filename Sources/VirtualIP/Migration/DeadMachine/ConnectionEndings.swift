@@ -1,21 +1,23 @@
 import Posix
 
-/// Connections of other machines that nobody can go on with, until their clients should have learnt of it. A pure core: time
-/// in, whom to ask out.
+/// Schedules the probes that reset the clients of connections that cannot be rebuilt. This is a pure state machine.
 ///
-/// Each client is asked for its sequence numbers (`TCPSegment.init(asking:)`) while the kernel may answer for itself: it has
-/// no such connection, and resets it. Should it have one, because the client has connected anew from the same port, that
-/// goes on undisturbed. A client that waits for an answer never sends anything by itself, and any of these segments may be
-/// lost, or not even leave: where a neighbour's address is asked for in vain, systems ask again a second later. So it is
-/// repeated, for longer than a neighbour takes to be found.
+/// Each client gets a probe (`TCPSegment.init(probing:)`) while the reset filter is off. The kernel does not know the
+/// connection, so it answers the client's ACK with an RST. If the client has reconnected from the same port, the new
+/// connection is unaffected.
+///
+/// Probing is necessary because a client that waits for a response sends nothing by itself. Any segment can be lost or
+/// never leave: a failed ARP or neighbour lookup is retried only after a second. So probes are repeated for longer than
+/// neighbour resolution takes.
 package struct ConnectionEndings: Sendable {
     package enum Limit {
-        /// From one question to the next. Systems answer a SYN but once in half a second.
+        /// The delays between successive probes of a client. TCP stacks answer a SYN on an open connection at most once
+        /// every half second.
         package static let pauses = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
-        /// Asked at one time, and from one such time to the next.
+        /// The number of clients that are probed at a time, once per `burstInterval`.
         package static let burst = 256
         package static let burstPause = Nanoseconds.milliseconds(1)
-        /// At most this many are asked; those that were asked most often are left out first.
+        /// The maximum number of connections being probed. The oldest, which were probed most often, are evicted first.
         package static let capacity = SharedConnections.capacity
     }
 
@@ -25,13 +27,12 @@ package struct ConnectionEndings: Sendable {
         var asked = 0
     }
 
-    /// In the order in which they came.
+    /// The batches of connections to probe, oldest first.
     private var batches: [Batch] = []
 
     package init() {}
 
     package var count: Int { batches.reduce(0) { $0 + $1.records.count } }
-    /// When `turn` is due; nil when there is nothing more to do.
     package var nextDeadline: Instant? { batches.lazy.map(\.nextAt).min() }
 
     package mutating func add(_ records: [ConnectionRecord], at now: Instant) {
@@ -44,18 +45,17 @@ package struct ConnectionEndings: Sendable {
         }
     }
 
-    /// The connections to `addresses` whose clients are still being asked.
+    /// Returns the connections to `addresses` whose clients are still being probed.
     package func pending(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         batches.flatMap(\.records).lazy.map(\.flow).filter { addresses.contains($0.local.ip) }
     }
 
-    /// Other nodes end those to all other addresses.
+    /// Stops probing connections to any address outside `addresses`, because their new holders reset them.
     package mutating func keep(to addresses: Set<IPAddress>) {
         for index in batches.indices { batches[index].records.removeAll { !addresses.contains($0.local.ip) } }
         batches.removeAll { $0.records.isEmpty }
     }
 
-    /// Returns whom to ask now.
     package mutating func turn(at now: Instant) -> [ConnectionRecord] {
         var due: [ConnectionRecord] = []
         for index in batches.indices where batches[index].nextAt <= now && due.count < Limit.burst {

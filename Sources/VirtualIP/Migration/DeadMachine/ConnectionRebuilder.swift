@@ -2,8 +2,8 @@ import Posix
 import Raft
 import Synchronization
 
-/// Keeps what other nodes share of their clients' connections, and goes on with these when a node died and this one has
-/// its addresses (`Rebuild`). It has a thread of its own.
+/// Stores the connection records that other nodes share, and rebuilds those connections when a machine dies and this
+/// node takes over its addresses (see `ConnectionRebuild`). Runs on a dedicated thread.
 final class ConnectionRebuilder: Sendable {
     private enum Message: Sendable {
         case shared([UInt8], NodeID)
@@ -22,13 +22,13 @@ final class ConnectionRebuilder: Sendable {
 
     private let host: any MigrationHost
     private let tally: RebuildTally
-    /// Nil: clients may be reset before their connections are rebuilt.
+    /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
     private let mute: ResetMute?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
-    /// As they were at the end of the thread's last turn.
+    /// A copy of the reset schedule as of the end of the rebuild thread's last turn.
     private let endings = Mutex(ConnectionEndings())
-    /// Used by the consensus thread alone.
+    /// The values of the previous `turn` call, for detecting changes. Used only by the consensus thread.
     private let noticed = Mutex((isLeaderless: false, held: [IPAddress]()))
 
     init(_ host: any MigrationHost, mute: ResetMute?, tally: RebuildTally) throws(SystemError) {
@@ -40,32 +40,35 @@ final class ConnectionRebuilder: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Records of `node` in their binary form.
     func shared(_ records: [UInt8], by node: NodeID) { mailbox.post(.shared(records, node)) }
 
-    /// Connections of `node` are on their way here by themselves, and those that are left end.
+    /// Reports a planned move from `node`. The offered connections need no rebuild, and those left behind must be
+    /// reset.
     func moved(_ offer: MigrationOffer, by node: NodeID) { mailbox.post(.moved(offer, node)) }
 
-    /// Those of which `node` says that it drops them.
+    /// Queues the encoded records of the connections that `node` has dropped.
     func abandoned(_ records: [UInt8], by node: NodeID) { mailbox.post(.abandoned(records, node)) }
 
-    /// `nextHolder` has these, and will share them when it has their addresses. Its machine may die before that.
+    /// Retains records of the connections handed to `nextHolder`, whose machine may die before it gets their addresses
+    /// and shares them itself.
     func carried(_ images: [TCPConnectionImage], to nextHolder: NodeID) {
         mailbox.post(.carried(ConnectionRecord.all(of: images), nextHolder))
     }
 
-    /// The connections to `addresses` go on here after all.
+    /// Reports that a move was cancelled and the connections to `addresses` stay on this node.
     func stayed(at addresses: Set<IPAddress>) { mailbox.post(.stayed(addresses)) }
 
-    /// The gateway of `node` was killed, and its guard has those of its connections that can go on.
+    /// Reports that the gateway of `node` was killed and that its guard has the connections that can survive.
     func orphaned(by node: NodeID) { mailbox.post(.orphaned(node)) }
 
-    /// These connections of a killed gateway go on here, and no more will come. The others end.
+    /// Reports the final set of a killed gateway's connections that were resumed here. The clients of all others are
+    /// reset.
     func imported(_ flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow]) {
         mailbox.post(.imported(flows, ended: ended))
     }
 
-    /// On the consensus thread: the addresses that this node holds, and whether it looks for a new leader or is one that has just been elected.
+    /// Passes on the held addresses and whether this node is campaigning for leadership. Call it on the consensus
+    /// thread.
     func turn(held: [IPAddress], isLeaderless: Bool) {
         noticed.withLock { noticed in
             if isLeaderless, !noticed.isLeaderless { mailbox.post(.leaderless) }
@@ -74,8 +77,8 @@ final class ConnectionRebuilder: Sendable {
         }
     }
 
-    /// The connections to `addresses` of whose end this node is telling the clients. Once these have left, only
-    /// who has them can tell.
+    /// Returns the connections to `addresses` whose clients this node is still resetting. Once the addresses move, only
+    /// their new holder can continue that.
     func endings(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         endings.withLock { $0 }.pending(to: addresses)
     }
@@ -85,7 +88,6 @@ final class ConnectionRebuilder: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    /// The body of the thread.
     private func run() {
         var own = RebuildThread(host, mute: mute, tally: tally)
         while true {

@@ -1,17 +1,18 @@
 import Posix
 
-/// What a node tells the others of an open connection of a client.
+/// The state of an open client connection, which a node shares so that others can rebuild or reset the connection if
+/// the machine dies.
 package struct ConnectionRecord: Hashable, Sendable {
-    /// All that has to be known to go on with a connection when the machine dies.
+    /// The TCP state needed to rebuild an idle connection after its machine dies.
     ///
-    /// At rest means that the client has acknowledged all that was sent to it, and that every byte that arrived was used for
-    /// requests that are answered.
+    /// A connection is idle if the client has acknowledged everything that was sent, and every byte received belongs to
+    /// a request that has been responded to.
     package struct Rest: Hashable, Sendable {
-        /// The time stamp is one that was sent before.
+        /// The negotiated TCP options. Their timestamp is a value that was already sent to the client.
         package var options: TCPConnectionImage.Options
-        /// Of the next byte to the client.
+        /// The sequence number of the next byte to send to the client (SND.NXT).
         package var sendSequence: UInt32
-        /// Of the next byte from the client.
+        /// The sequence number of the next byte expected from the client (RCV.NXT).
         package var receiveSequence: UInt32
 
         package init(options: TCPConnectionImage.Options, sendSequence: UInt32, receiveSequence: UInt32) {
@@ -21,12 +22,13 @@ package struct ConnectionRecord: Hashable, Sendable {
         }
     }
 
-    /// A node has one connection at a place, so a newer record of it takes the place of the older one.
+    /// The connection's slot on the sharing node. A slot has one connection at a time, so a newer record for it
+    /// replaces the older one.
     package var place: UInt32
     package var local: SocketAddress
     package var peer: SocketAddress
-    /// Nil of a connection that was not at rest: nobody can go on with it, but its client is to hear of its end, which may
-    /// wait for an answer and so would never send anything that could be reset.
+    /// The TCP state, or nil if the connection was busy. A busy connection cannot be rebuilt, but its client must be
+    /// reset actively: while it waits for a response, it sends nothing that would trigger an RST.
     package var rest: Rest?
 
     package init(place: UInt32, local: SocketAddress, peer: SocketAddress, rest: Rest?) {
@@ -38,7 +40,7 @@ package struct ConnectionRecord: Hashable, Sendable {
 
     package var flow: Flow { Flow(local: local, peer: peer) }
 
-    /// What tells one connection from all others at one time.
+    /// The local and peer socket addresses (the 4-tuple) that identify a TCP connection.
     package struct Flow: Hashable, Sendable {
         package var local: SocketAddress
         package var peer: SocketAddress
@@ -51,7 +53,8 @@ package struct ConnectionRecord: Hashable, Sendable {
 }
 
 extension ConnectionRecord {
-    /// Of a connection that is made anew as `image` says. Bytes that are still on their way are not at rest.
+    /// Creates the record of a connection from its TCP_REPAIR image. The connection counts as idle only if it has no
+    /// unread or unacknowledged bytes.
     package init(_ image: TCPConnectionImage, place: UInt32) {
         let isAtRest = image.unread.isEmpty && image.unacknowledged.isEmpty
         let rest = Rest(
@@ -59,12 +62,14 @@ extension ConnectionRecord {
         self.init(place: place, local: image.local, peer: image.peer, rest: isAtRest ? rest : nil)
     }
 
-    /// Of connections that are no worker's, not of this node: none has so many that they could meet at a place.
+    /// Creates records for connections that belong to no worker. Their slots count down from `UInt32.max`, so they
+    /// cannot collide with real slots.
     package static func all(of images: [TCPConnectionImage]) -> [ConnectionRecord] {
         images.enumerated().map { ConnectionRecord($1, place: .max - UInt32($0)) }
     }
 
-    /// The same where nothing more is known than their ends.
+    /// Creates records without TCP state for connections of which only the 4-tuple is known. Their slots count down
+    /// from `UInt32.max`.
     package static func all(of flows: some Sequence<Flow>) -> [ConnectionRecord] {
         flows.enumerated().map { number, flow in
             ConnectionRecord(place: .max - UInt32(number), local: flow.local, peer: flow.peer, rest: nil)
@@ -76,9 +81,8 @@ extension TCPConnectionImage {
     package var flow: ConnectionRecord.Flow { .init(local: local, peer: peer) }
 }
 
-/// Records as they travel from node to node.
 package struct ConnectionRecords: Equatable, Sendable {
-    /// Of one note; some 60 bytes each.
+    /// The maximum number of records in one message. A record takes about 60 bytes.
     package static let limit = 4096
     private static let version: UInt8 = 2
 
@@ -86,7 +90,7 @@ package struct ConnectionRecords: Equatable, Sendable {
 
     package init(_ records: [ConnectionRecord]) { self.records = records }
 
-    /// Of connections of which nothing more is known, in as many notes as it takes.
+    /// Creates as many batches as needed for connections of which only the 4-tuple is known.
     package static func notes(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecords] {
         let records = ConnectionRecord.all(of: flows.prefix(SharedConnections.capacity))
         return records.pieces(of: limit).map { ConnectionRecords(Array($0)) }

@@ -2,8 +2,8 @@ import Posix
 import Raft
 import Synchronization
 
-/// Connections of clients that outlive their machine: this node's are shared with the others, and the others' are rebuilt
-/// here. What it does follows the consensus thread, turn by turn.
+/// Lets client connections survive a machine failure: it shares this node's connections with its peers and rebuilds
+/// theirs here. The turns of the consensus thread drive it.
 final class ConnectionRecovery: Sendable {
     private struct Sight: Equatable {
         var held: [IPAddress] = []
@@ -27,7 +27,7 @@ final class ConnectionRecovery: Sendable {
         rebuilder.stop()
     }
 
-    /// To be called at the end of each turn.
+    /// Updates the rebuilder and the peers that receive records. Call it at the end of each consensus turn.
     func turn(_ turn: TurnView, held: [IPAddress]) {
         let isLeaderless =
             switch turn.raft.role {

@@ -1,13 +1,14 @@
 import Posix
 import Synchronization
 
-/// What the workers tell other nodes of clients' connections. Shared by them and whoever knows the other nodes.
+/// Publishes the workers' records of client connections to the other nodes. Shared between the workers and the
+/// consensus thread, which knows the peers.
 package final class ConnectionSharing: Sendable {
-    /// How often a worker looks at them.
     package static let interval = Nanoseconds.milliseconds(100)
-    /// A record is sent again after this time: a node may have missed it, or be new.
+    /// Each record is sent again after this time, because a node may have missed it or joined since.
     package static let renewal = Nanoseconds.seconds(5)
-    /// Records in an interval, of all workers together; more wait for the next one. Some 60 bytes each.
+    /// The maximum number of records (about 60 bytes each) that all workers together send per scan. The rest wait for
+    /// the next scan.
     private static let recordsInInterval = 2048
 
     package typealias Send = @Sendable ([ConnectionRecord]) -> Void
@@ -18,15 +19,15 @@ package final class ConnectionSharing: Sendable {
     }
 
     private let order = Mutex<Order?>(nil)
-    /// So that a worker need not take the lock to find nothing.
+    /// Lets a worker see that sharing is off without taking the lock.
     private let hasOrder = Atomic(false)
     private let sent = Atomic<UInt64>(0)
     private let orders = Atomic<UInt32>(0)
 
     package init() {}
 
-    /// From now on connections to `addresses`, which another node could hold next, are told to `send`, on the threads of the
-    /// workers.
+    /// Starts sharing the connections to `addresses`, which another node could take over. `send` is called on the
+    /// worker threads.
     package func share(connectionsTo addresses: Set<IPAddress>, _ send: @escaping Send) {
         order.withLock { $0 = Order(addresses: addresses, send: send) }
         orders.add(1, ordering: .relaxed)
@@ -38,11 +39,10 @@ package final class ConnectionSharing: Sendable {
         order.withLock { $0 = nil }
     }
 
-    /// How many records were sent since the start.
     var count: UInt64 { sent.load(ordering: .relaxed) }
 
     package var isOn: Bool { hasOrder.load(ordering: .relaxed) }
-    /// Another one whenever there may be a node that has heard of nothing yet.
+    /// A counter that changes whenever a peer may have received no records yet, so that workers share everything again.
     package var round: UInt32 { orders.load(ordering: .relaxed) }
 
     package func shares(_ address: IPAddress) -> Bool { order.withLock { $0?.addresses.contains(address) == true } }

@@ -1,14 +1,13 @@
 import Posix
 
-/// Carries out `ConnectionEndings`.
+/// Sends the probes that `ConnectionResetSchedule` schedules, so that the clients of lost connections are reset.
 struct EndingRun: ~Copyable {
     private(set) var core = ConnectionEndings()
-    /// One for each address that there are connections to.
     private var sockets: [IPAddress: RawTCPSocket] = [:]
 
     var nextDeadline: Instant? { core.nextDeadline }
 
-    /// The kernel may answer for itself from now on.
+    /// Starts resetting the connections. The reset filter must be off, so that the kernel can send the RSTs.
     mutating func add(_ records: [ConnectionRecord]) {
         for address in Set(records.map(\.local.ip)) where sockets[address] == nil {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address, hears: false) } catch {
@@ -19,7 +18,7 @@ struct EndingRun: ~Copyable {
         turn()
     }
 
-    /// The addresses that this node has.
+    /// Stops resetting connections to any address outside `addresses`, the set that this node holds.
     mutating func keep(to addresses: Set<IPAddress>) { core.keep(to: addresses) }
 
     mutating func turn() {
@@ -29,7 +28,8 @@ struct EndingRun: ~Copyable {
         if core.nextDeadline == nil { sockets = [:] }
     }
 
-    /// The kernel resets only those of which it has nothing left.
+    /// Destroys leftover sockets of these connections, because the kernel sends an RST only if it has no socket for the
+    /// 4-tuple.
     private static func clear(_ records: [ConnectionRecord]) {
         do throws(SystemError) {
             let census = try ConnectionCensus()
@@ -39,7 +39,7 @@ struct EndingRun: ~Copyable {
 }
 
 extension RawTCPSocket {
-    /// Asks the client where it is.
+    /// Sends a segment that makes the client respond with its current sequence numbers.
     func ask(_ record: ConnectionRecord) {
         send(TCPSegment(asking: record).encoded(from: record.local.ip, to: record.peer.ip), to: record.peer.ip)
     }

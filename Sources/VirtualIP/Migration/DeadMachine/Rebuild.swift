@@ -1,47 +1,43 @@
 import Posix
 
-/// Rebuilds the connections of a machine that died, at the new holder of their addresses. A pure core: segments and time
-/// in, actions out.
+/// Decides which connections of a dead machine the new holder of their addresses can rebuild. This is a pure state
+/// machine that turns segments and time into actions.
 ///
-/// Each client is asked for its present sequence numbers (`TCPSegment.init(asking:)`), and its answer compared with the
-/// record of the connection, which may be older than the last request:
-/// - Both numbers are those of the record: nothing was sent either way since the connection was at rest, as sequence
-///   numbers only grow. It goes on.
-/// - The client has got what the record says, and has sent more. If the dead machine acknowledged that, it is lost, and may
-///   have been carried out: the client will not send it again, so its connection ends. What was not acknowledged comes
-///   again, into the rebuilt connection, and is taken if it may be repeated (`UnheardRequest`).
-/// - Anything else ends the connection: bytes that the client lacks, or an answer of which this node knows nothing.
-///   So do connections that were not at rest when they were shared.
+/// Each client is probed for its current sequence numbers (`TCPSegment.init(probing:)`). Its ACK is compared with the
+/// connection's record, which may predate the last request:
+/// - Both numbers match. Sequence numbers only grow, so nothing was sent since the connection was idle. It is restored.
+/// - The client received exactly what the record says, but has sent more. If the dead machine acknowledged those bytes,
+///   the request may have been executed and will not be retransmitted, so the connection is reset. Unacknowledged bytes
+///   are retransmitted into the restored connection and accepted if they are safe to retry (`RetransmittedRequest`).
+/// - In any other case the client lacks bytes or received a response unknown to this node, and the connection is reset.
+///   So is a connection that was busy when it was shared.
 ///
-/// So no request is lost unnoticed, and none is carried out twice that must not be.
-///
-/// `ConnectionEndings` has the clients learn of an end.
+/// As a result, no request is lost silently, and no non-idempotent request is executed twice. `ConnectionResetSchedule`
+/// resets the clients.
 package struct Rebuild: Sendable {
     package enum Action: Equatable, Sendable {
-        /// Send `TCPSegment(asking:)`.
         case ask(ConnectionRecord)
-        /// The connection is to go on here, after so many bytes that the client has to send again.
+        /// Restore the connection on this node. The client has yet to retransmit the given number of bytes.
         case restore(TCPConnectionImage, unheard: Int)
-        /// From now on the kernel may answer by itself. These end.
+        /// Turn off the reset filter, and reset the given connections.
         case unmute(ending: [ConnectionRecord])
     }
 
-    /// What became of the connections.
     package struct Tally: Sendable {
-        /// They go on; those that have to send something again may end later, and count twice then.
+        /// The number of restored connections. One that awaits a retransmission may still be reset later, and is then
+        /// also counted as ended.
         package var restored = 0
         package var ended = 0
-        /// Their clients had ended them, or made new ones from the same port.
+        /// The number of connections that the client had already closed, or replaced by a new one from the same port.
         package var gone = 0
 
         package init() {}
     }
 
     package enum Limit {
-        /// Asked at one time, before their answers are looked at.
+        /// The number of clients that are probed before their responses are read.
         package static let burst = 256
         package static let questions = 6
-        /// Until a client is asked again.
         package static let patience = Nanoseconds.milliseconds(120)
         package static let whole = Nanoseconds.milliseconds(800)
     }
@@ -52,14 +48,15 @@ package struct Rebuild: Sendable {
         var questions = 0
     }
 
-    /// Of a restored connection. The machine that died may have let the client send more, but it has sent nothing.
+    /// The receive window of a restored connection. The dead machine may have advertised more, but the client has not
+    /// used it.
     private static let receiveWindow: UInt32 = 65_535
 
     package private(set) var tally = Tally()
     package private(set) var isOver = false
     private var waiting: [ConnectionRecord.Flow: Waiting] = [:]
     private var unasked: ArraySlice<ConnectionRecord.Flow>
-    /// In the order of time.
+    /// The probes that were sent, oldest first.
     private var asked: ArraySlice<(flow: ConnectionRecord.Flow, at: Instant)> = []
     private var ended: [ConnectionRecord] = []
     private let deadline: Instant
@@ -74,14 +71,13 @@ package struct Rebuild: Sendable {
         tally.ended = ended.count
     }
 
-    /// When `turn` is due; nil when it is over.
     package var nextDeadline: Instant? {
         if isOver { return nil }
         if waiting.isEmpty || !unasked.isEmpty { return .zero }
         return min(deadline, asked.first.map { $0.at + Limit.patience } ?? .zero)
     }
 
-    /// What the time brings. To be called again and again, with what arrived in between.
+    /// Returns the actions that are due. Call it repeatedly, and pass incoming segments to `handleSegment` in between.
     package mutating func turn(at now: Instant) -> [Action] {
         if isOver { return [] }
         if waiting.isEmpty || now >= deadline { return finish() }
@@ -91,7 +87,8 @@ package struct Rebuild: Sendable {
         return waiting.isEmpty ? finish() : actions
     }
 
-    /// A segment that arrived at `local` from `peer`.
+    /// Handles a segment that arrived at `local` from `peer`. Returns a `restore` action if the connection can
+    /// continue.
     package mutating func take(_ segment: TCPSegment, at local: IPAddress, from peer: IPAddress) -> Action? {
         let flow = ConnectionRecord.Flow(
             local: SocketAddress(ip: local, port: segment.destinationPort),
@@ -121,7 +118,8 @@ package struct Rebuild: Sendable {
 
     private func judge(_ segment: TCPSegment, _ rest: ConnectionRecord.Rest) -> Judgement {
         if !segment.flags.isDisjoint(with: [.reset, .syn]) { return .gone }
-        // Bytes that come say nothing of what was sent before or behind them; the answer does.
+        // A data segment does not reveal what the client sent before or after it. Only the pure ACK that answers the
+        // probe does.
         guard segment.flags.contains(.acknowledgement), segment.payloadCount == 0 else { return .nothing }
         if segment.flags.contains(.fin) || segment.acknowledgement != rest.sendSequence { return .end }
         if rest.options.timestamp != nil, segment.timestamps == nil { return .end }
@@ -133,7 +131,8 @@ package struct Rebuild: Sendable {
         _ record: ConnectionRecord, _ rest: ConnectionRecord.Rest, _ answer: TCPSegment
     ) -> TCPConnectionImage {
         var options = rest.options
-        // The client has seen no later time of its former gateway's clock than it echoes.
+        // The echoed timestamp is the newest that the client has seen from the dead machine, so continue right after
+        // it.
         if let timestamps = answer.timestamps, options.timestamp != nil { options.timestamp = timestamps.echo &+ 1 }
         let window = UInt32(answer.window) << UInt32(options.windowScales?.sending ?? 0)
         return TCPConnectionImage(

@@ -2,15 +2,16 @@ import CLinux
 import Glibc
 import Posix
 
-/// Carries out one `Rebuild`, from the claim of the addresses until each connection goes on or ends.
+/// Performs the I/O of one `ConnectionRebuild`, from the claim of the addresses until every connection is resumed or
+/// reset.
 struct RebuildRun: ~Copyable {
-    /// Until a client has sent again what nobody acknowledged. Beyond that another try would come too late to be of use.
+    /// How long to wait for a client to retransmit its unacknowledged bytes. A later retransmission would be too late
+    /// to be useful.
     private static let hearingLimit = Nanoseconds.milliseconds(300)
     private static let pauseMilliseconds: Int32 = 2
-    /// The longest header of an IPv4 packet and of TCP.
+    /// The maximum size of an IPv4 header plus a TCP header.
     private static let headerBytes = 120
 
-    /// A rebuilt connection whose client has to send something again.
     private struct Hearing {
         var connection: ArrivingConnection
         var record: ConnectionRecord
@@ -37,7 +38,8 @@ struct RebuildRun: ~Copyable {
         core = Rebuild(records.filter { sockets[$0.local.ip] != nil }, at: .now())
     }
 
-    /// `unmute` lets the kernel answer by itself again. Those that end go to `endings`.
+    /// Runs the rebuild to completion. `allowResets` must turn off the reset filter. Connections that cannot continue
+    /// are added to `resetter`.
     mutating func finish(_ endings: inout EndingRun, unmute: () -> Void) {
         while !core.isOver || !hearing.isEmpty {
             for action in core.turn(at: .now()) {
@@ -84,14 +86,15 @@ struct RebuildRun: ~Copyable {
                         deadline: .now() + Self.hearingLimit))
             }
         } catch {
-            // Should the client have made another connection from there, that goes on undisturbed.
+            // If the client has opened a new connection from the same port, the reset probes do not disturb it.
             Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
             endings.add([ConnectionRecord(image, place: 0)])
             outcome.ended += 1
         }
     }
 
-    /// Looks at what clients have sent again. Those that end do so when their resets are sent, and not only once.
+    /// Resumes the connections whose retransmitted bytes are safe to process. The others are closed only after the
+    /// reset filter is off, and are also probed, because a single RST can be lost.
     private mutating func hear(_ endings: inout EndingRun) {
         let now = Instant.now()
         var rest: [Hearing] = []
@@ -114,7 +117,8 @@ struct RebuildRun: ~Copyable {
         hearing = rest
     }
 
-    /// Clients who send something again are looked at by turns; all else arrives or is due.
+    /// Blocks until a segment arrives or a deadline is due. While retransmissions are awaited, it waits only for a
+    /// short polling interval.
     private func wait(atMostUntil other: Instant?) {
         var pause = Self.pauseMilliseconds
         if hearing.isEmpty, let deadline = core.nextDeadline {

@@ -1,18 +1,19 @@
 import Synchronization
 
-/// Connections of clients whose machine died, and what is known of those of other machines, since the node's start.
+/// A snapshot of the node's statistics, since its start, on rebuilding the connections of dead machines and on shared
+/// connection records.
 package struct RebuiltConnections: Codable, Hashable, Sendable {
-    /// They went on here.
+    /// The number of connections that were rebuilt on this node.
     package var here: UInt64
-    /// They could not go on, and their clients were told.
+    /// The number of connections that could not be rebuilt and whose clients were reset.
     package var ended: UInt64
-    /// Their clients had ended them.
+    /// The number of connections that their clients had already closed.
     package var gone: UInt64
-    /// How many this node could try to go on with now.
+    /// The number of other nodes' idle connections that this node could currently try to rebuild.
     package var known: UInt64
-    /// Records for which there was no room.
+    /// The number of records that were dropped because the record table was full.
     package var refused: UInt64
-    /// Records that this node sent to the others.
+    /// The number of records that this node sent to its peers.
     package var shared: UInt64
 
     package init(
@@ -27,14 +28,13 @@ package struct RebuiltConnections: Codable, Hashable, Sendable {
         self.shared = shared
     }
 
-    /// In the order of the initialiser.
+    /// All counts, in the order of the initializer's parameters.
     package var counts: [UInt64] { [here, ended, gone, known, refused, shared] }
 
-    /// Whether there was a rebuild at all.
     package var hasRebuilt: Bool { here + ended + gone > 0 }
 }
 
-/// The same, counted on any thread.
+/// The thread-safe counters behind `RebuiltConnectionCounts`.
 package final class RebuildTally: Sendable {
     private let here = Atomic<UInt64>(0)
     private let ended = Atomic<UInt64>(0)

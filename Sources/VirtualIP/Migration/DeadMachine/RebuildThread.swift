@@ -1,7 +1,7 @@
 import Posix
 import Raft
 
-/// What the thread of `ConnectionRebuilder` holds, and what it does with each message.
+/// The state and the message handlers of the `ConnectionRebuilder` thread.
 struct RebuildThread: ~Copyable {
     private let host: any MigrationHost
     private let tally: RebuildTally
@@ -17,10 +17,10 @@ struct RebuildThread: ~Copyable {
         self.tally = tally
     }
 
-    /// When `turn` is due, whatever is heard.
+    /// The time at which `turn` is due even if no message arrives.
     var nextDeadline: Instant? { [orphans.deadline, endings.nextDeadline].compactMap(\.self).min() }
 
-    /// To be called after the messages: what is due by now.
+    /// Runs the timers that are due. Call it after each batch of messages.
     mutating func turn() {
         end(orphans.expire(at: .now()))
         endings.turn()
@@ -38,7 +38,7 @@ struct RebuildThread: ~Copyable {
         take(offer.left, from: node)
     }
 
-    /// Ends those that do not go on here, where the addresses are.
+    /// Handles connections that `node` dropped. Resets those whose address this node holds but which do not exist here.
     mutating func abandoned(_ bytes: [UInt8], by node: NodeID) {
         let records = records(bytes, of: node).filter { turnover.held.contains($0.local.ip) }
         let present = Set(ConnectionCensus.knownFlows(to: Set(records.map(\.local.ip))))
@@ -62,7 +62,7 @@ struct RebuildThread: ~Copyable {
 
     func leaderless() { mute?.mute(connections.addresses) }
 
-    /// Goes on with the connections to addresses that are new here.
+    /// Sets the held addresses, and rebuilds the connections to the newly gained ones.
     mutating func hold(_ addresses: Set<IPAddress>) {
         let gained = turnover.hold(addresses)
         endings.keep(to: addresses)
@@ -73,21 +73,22 @@ struct RebuildThread: ~Copyable {
 
     func stop() { mute?.unmute() }
 
-    /// The guard of the gateway that had them resets those that it knows, once, and resets get lost.
+    /// Resets the clients of a killed gateway's lost connections. Its guard sends only one RST, which can be lost, and
+    /// only for the connections that it knows.
     private mutating func end(_ records: [ConnectionRecord]) {
         if records.isEmpty { return }
         tell(records)
         Log.info("vip: closed \(records.count) connections of a killed gateway")
     }
 
-    /// Has their clients learn that they ended.
+    /// Turns off the reset filter and starts probing the clients, so that the kernel resets them.
     private mutating func tell(_ records: [ConnectionRecord]) {
         mute?.unmute()
         endings.add(records)
     }
 
-    /// Drops connections to addresses that `node` has now. It is told of all that are dropped: of young ones, and of those
-    /// that were busy in a move, it knows nothing.
+    /// Drops the local connections to addresses that `node` now holds, and sends it their list. It has no records of
+    /// new connections, or of those that were busy during a move.
     private func abandon(_ addresses: Set<IPAddress>, for node: NodeID) {
         if addresses.isEmpty { return }
         for records in ConnectionRecords.notes(of: ConnectionCensus.knownFlows(to: addresses)) {
@@ -117,7 +118,7 @@ struct RebuildThread: ~Copyable {
 }
 
 extension ResetMute {
-    /// Longer than a rebuild.
+    /// The time after which the reset filter turns itself off. It is longer than a rebuild takes.
     private static let time = Nanoseconds.milliseconds(1500)
 
     fileprivate func mute(_ addresses: Set<IPAddress>) {

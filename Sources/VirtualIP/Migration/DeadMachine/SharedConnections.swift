@@ -1,14 +1,14 @@
 import Posix
 import Raft
 
-/// The open connections of other nodes, as these shared them. A value without clock: it knows what it is told.
+/// The records of open connections that other nodes have shared. The table has no clock; callers pass in the time.
 ///
-/// Nothing here has to be right or complete: what a record says is compared with what its client says before anything is
-/// done (`Rebuild`), and a connection without a record is lost as it would be without all this.
+/// The records need not be accurate or complete. `ConnectionRebuild` verifies each one against its client, and a
+/// connection without a record is simply lost with its machine.
 package struct SharedConnections: Sendable {
-    /// Some 100 bytes each.
+    /// The maximum number of records. Each takes about 100 bytes.
     package static let capacity = 65_536
-    /// A record that is not renewed for so long is of a connection that has ended.
+    /// A record that is not refreshed within this time belongs to a closed connection and expires.
     package static let lifetime = Nanoseconds.seconds(15)
     private static let purgePause = Nanoseconds.seconds(1)
 
@@ -26,7 +26,7 @@ package struct SharedConnections: Sendable {
     }
 
     private var entries: [Key: Entry] = [:]
-    /// How many could go on here: they were at rest when they were shared last.
+    /// The number of connections that could be rebuilt here, because they were idle when they were last shared.
     package private(set) var resting = 0
     private var nextPurge = Instant.zero
 
@@ -34,7 +34,7 @@ package struct SharedConnections: Sendable {
 
     package var count: Int { entries.count }
 
-    /// - Returns: how many there was no room for.
+    /// Inserts or refreshes the records, and returns how many were dropped because the table is full.
     package mutating func take(_ records: [ConnectionRecord], from node: NodeID, at now: Instant) -> Int {
         if now >= nextPurge {
             keep { $0.heardAt + Self.lifetime > now }
@@ -62,12 +62,13 @@ package struct SharedConnections: Sendable {
 
     private mutating func countResting() { resting = entries.values.count { $0.canGoOn } }
 
-    /// They go on in another way, whoever had the addresses before.
+    /// Removes all nodes' records for `addresses`, because those connections continue without a rebuild.
     package mutating func forget(to addresses: Set<IPAddress>) {
         keep { !addresses.contains($0.record.local.ip) }
     }
 
-    /// The gateway of the node was killed, and its guard hands over those that can go on. The others end.
+    /// Marks the records of a node whose gateway was killed. Its guard hands over the connections that can survive, and
+    /// the rest are reset.
     package mutating func orphan(from node: NodeID) {
         for key in entries.keys where key.node == node { entries[key]?.isOrphaned = true }
         countResting()
@@ -75,11 +76,11 @@ package struct SharedConnections: Sendable {
 
     package struct Taken {
         package var records: [ConnectionRecord] = []
-        /// These are handed over, or end.
+        /// The records of a killed gateway's connections, which are either handed over by its guard or reset.
         package var orphaned: [ConnectionRecord] = []
     }
 
-    /// Takes out the connections to `addresses`, of each the latest record.
+    /// Removes the records for `addresses`, and returns the latest unexpired record of each connection.
     package mutating func take(to addresses: Set<IPAddress>, at now: Instant) -> Taken {
         var latest: [ConnectionRecord.Flow: Entry] = [:]
         for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
@@ -96,6 +97,5 @@ package struct SharedConnections: Sendable {
         return taken
     }
 
-    /// The addresses that there are connections to.
     package var addresses: Set<IPAddress> { Set(entries.values.lazy.map(\.record.local.ip)) }
 }

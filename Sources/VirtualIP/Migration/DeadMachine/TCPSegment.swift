@@ -1,6 +1,6 @@
 import Posix
 
-/// What a TCP header says (RFC 9293, section 3.1), without its checksum.
+/// The fields of a TCP header (RFC 9293, section 3.1), except for the checksum.
 package struct TCPSegment: Equatable, Sendable {
     package struct Flags: OptionSet, Hashable, Sendable {
         package let rawValue: UInt8
@@ -11,7 +11,7 @@ package struct TCPSegment: Equatable, Sendable {
         package static let acknowledgement = Flags(rawValue: 0x10)
     }
 
-    /// Of RFC 7323, section 3.
+    /// The TCP timestamps option, TSval and TSecr (RFC 7323, section 3).
     package struct Timestamps: Equatable, Sendable {
         package var value: UInt32
         package var echo: UInt32
@@ -36,7 +36,7 @@ package struct TCPSegment: Equatable, Sendable {
     package var sequence: UInt32
     package var acknowledgement: UInt32
     package var flags: Flags
-    /// As it is on the wire, before scaling.
+    /// The window field as it is on the wire, before window scaling.
     package var window: UInt16
     package var timestamps: Timestamps?
     package var payloadCount: Int
@@ -55,10 +55,12 @@ package struct TCPSegment: Equatable, Sendable {
         self.payloadCount = payloadCount
     }
 
-    /// What its client answers with its present sequence numbers, whatever they are. Of a connection that was at rest that
-    /// is a byte before those that it still expects, which it therefore drops (RFC 9293, section 3.10.7.4); systems limit
-    /// answers to segments without any byte. Of another one no number is known that a client certainly drops: it gets a
-    /// SYN, which is never taken, and answered but twice a second or so (RFC 5961, section 4.2).
+    /// Creates a probe that makes the client respond with its current sequence numbers.
+    ///
+    /// For an idle connection, the probe carries one byte that the client has already received and so discards (RFC
+    /// 9293, section 3.10.7.4); TCP stacks rate-limit their responses to empty segments. For a busy connection, no
+    /// sequence number is known to be safe, so the probe is a SYN. The client never accepts it, and sends a challenge
+    /// ACK about twice a second at most (RFC 5961, section 4.2).
     package init(asking record: ConnectionRecord) {
         let (source, destination) = (record.local.port, record.peer.port)
         if let rest = record.rest {
@@ -70,7 +72,8 @@ package struct TCPSegment: Equatable, Sendable {
         }
     }
 
-    /// Reads a segment of `total` bytes whose beginning is `bytes`. Nil for what is none.
+    /// Parses the header of a segment that is `total` bytes long and starts with `bytes`. Returns nil if it is
+    /// malformed.
     package init?(parsing bytes: ArraySlice<UInt8>, total: Int) {
         guard bytes.count >= Self.headerBytes else { return nil }
         let start = bytes.startIndex
@@ -97,7 +100,7 @@ package struct TCPSegment: Equatable, Sendable {
         }
     }
 
-    /// The segment with its checksum, and zeros as its payload.
+    /// Encodes the segment with its checksum and a payload of zeros.
     package func encoded(from source: IPAddress, to destination: IPAddress) -> [UInt8] {
         let optionBytes = timestamps == nil ? 0 : 12
         let count = Self.headerBytes + optionBytes + payloadCount

@@ -1,9 +1,9 @@
-/// What a client sent before its node died, or right after, and sends again because nobody acknowledged it.
+/// Checks the bytes that a client retransmits on a rebuilt connection because the dead machine never acknowledged them.
 ///
-/// The dead node may have carried it out nevertheless: acknowledgements are sent a little later than requests are used, and
-/// may be lost with the machine. So it counts as a request that was sent to a backend once already.
+/// The dead machine may still have executed the request, because ACKs are delayed and can be lost with the machine. So
+/// the request is treated as if it had already been sent to a backend once.
 package enum UnheardRequest {
-    /// Longer ones end their connection.
+    /// A connection with more unacknowledged request bytes than this is reset.
     package static let limit = 64 << 10
 
     private static let headEnd = Array("\r\n\r\n".utf8)
@@ -11,8 +11,8 @@ package enum UnheardRequest {
         Array("\($0) ".utf8)
     }
 
-    /// Whether it may be carried out here: it is either one head alone, of a request that may be repeated (RFC 9110,
-    /// section 9.2.2), or not yet a whole head, with which nobody can have done anything.
+    /// Returns true for exactly one idempotent request head (RFC 9110, section 9.2.2), or for an incomplete head, on
+    /// which no node can have acted.
     package static func mayBeTaken(_ bytes: [UInt8]) -> Bool {
         guard let end = firstHeadEnd(bytes) else { return true }
         return end == bytes.count && idempotentMethods.contains { bytes.starts(with: $0) }

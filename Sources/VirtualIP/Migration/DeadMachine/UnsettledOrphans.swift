@@ -1,13 +1,12 @@
 import Posix
 
-/// Connections of killed gateways to whose addresses this node succeeded, until it is known which of them go on. The others
-/// end. A pure core.
+/// Holds the records of a killed gateway's connections after this node took over their addresses, until it is known
+/// which ones were resumed. The others must be reset.
 package struct UnsettledOrphans: Sendable {
-    /// Until a guard should have said which of them go on.
+    /// How long to wait for the killed gateway's guard to hand over the surviving connections.
     package static let patience = Nanoseconds.seconds(6)
 
     private var records: [ConnectionRecord] = []
-    /// When `expire` is due; nil when there are none.
     package private(set) var deadline: Instant?
 
     package init() {}
@@ -18,8 +17,10 @@ package struct UnsettledOrphans: Sendable {
         deadline = now + Self.patience
     }
 
-    /// `flows` go on here, and no more will. There were others, `ended`, of which a record may be known.
-    /// - Returns: those that end.
+    /// Resolves all pending records. `flows` are all the connections that were resumed here. `ended` lists other
+    /// connections, with or without a record.
+    ///
+    /// - Returns: The connections whose clients must be reset.
     package mutating func settle(
         goingOn flows: Set<ConnectionRecord.Flow>, ended: [ConnectionRecord.Flow] = []
     ) -> [ConnectionRecord] {
@@ -29,7 +30,7 @@ package struct UnsettledOrphans: Sendable {
         return known + ConnectionRecord.all(of: unknown)
     }
 
-    /// - Returns: those that end, as nothing was said of them.
+    /// Returns all pending connections, which must be reset, once the deadline has passed without a handover.
     package mutating func expire(at now: Instant) -> [ConnectionRecord] {
         guard let deadline, now >= deadline else { return [] }
         return settle(goingOn: [])

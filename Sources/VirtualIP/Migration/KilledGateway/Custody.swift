@@ -1,18 +1,16 @@
 import Posix
 import Synchronization
 
-/// Gives connections of clients that are at rest into the guard's custody: should this process be killed, the guard moves
-/// them to the next holder of their address. Shared by the workers, which entrust connections, and by whoever keeps the
-/// guard.
+/// Passes duplicates of idle client sockets to the guard. If this process is killed, the guard moves the connections to
+/// the next holder of their address. Shared between the workers, which store connections, and the guard's supervisor.
 package final class Custody: Sendable {
-    /// Connections that are passed to the guard in one datagram.
+    /// The maximum number of descriptors that are passed to the guard in one datagram.
     package static let batch = 64
-    /// Connections in custody at once, over all workers.
+    /// The maximum number of stored connections across all workers.
     package static let capacity = 65_536
 
-    /// Of one connection, as it is written behind the descriptor that is passed.
+    /// Identifies a stored connection. One entry accompanies each descriptor that is passed to the guard.
     package struct Entry: Sendable {
-        /// In the table.
         package var place: UInt32
         package var generation: UInt64
 
@@ -29,22 +27,23 @@ package final class Custody: Sendable {
     private let present = Atomic<UInt64>(0)
     private let ownAddresses = Mutex<Set<IPAddress>>([])
 
-    /// - Parameter mute: Of this process, whose socket the guard holds with the connections.
+    /// Creates the store. The guard also gets a duplicate of the socket of `resetFilter`, so that closing it does not
+    /// delay this process's exit.
     package init(_ mute: ResetMute? = nil) throws(SystemError) {
         table = try CustodyTable(capacity: Self.capacity)
         self.mute = mute
     }
 
-    /// The number of the guard that takes connections; 0 while there is none.
+    /// A number that identifies the guard that currently accepts connections, or 0 while there is none.
     package var presentGuard: UInt64 { present.load(ordering: .acquiring) }
 
-    /// Whose connections are taken.
+    /// The virtual addresses whose connections are stored.
     package var addresses: Set<IPAddress> {
         get { ownAddresses.withLock { $0 } }
         set { ownAddresses.withLock { $0 = newValue } }
     }
 
-    /// Another guard is there. What it has to be given: its end of the way for connections, and the table.
+    /// Opens a channel for a new guard, and returns the descriptors that must be passed to that guard.
     package func begin() throws(SystemError) -> GuardEnd {
         let ends = try GuardChannel.pair()
         let end = GuardEnd(channel: FileDescriptor(owning: ends.guard), table: table, mute: mute)
@@ -53,13 +52,13 @@ package final class Custody: Sendable {
         return end
     }
 
-    /// It has ended.
+    /// Closes the channel after the guard has exited or was handed to a new process.
     package func end() {
         present.store(0, ordering: .releasing)
         channel.withLock { $0 = nil }
     }
 
-    /// Passes descriptors of connections on. False when the guard does not take them now.
+    /// Passes the descriptors to the guard with SCM_RIGHTS. Returns false if the guard cannot accept them now.
     package func entrust(_ descriptors: [Int32], _ entries: [Entry]) -> Bool {
         var writer = BinaryWriter(reserving: entries.count * 12)
         for entry in entries {
@@ -70,7 +69,6 @@ package final class Custody: Sendable {
         return channel.send(writer.bytes, passing: descriptors)
     }
 
-    /// What came in one datagram.
     static func entries(_ bytes: [UInt8]) -> [Entry]? {
         var reader = BinaryReader(bytes)
         var entries: [Entry] = []
@@ -83,7 +81,7 @@ package final class Custody: Sendable {
     }
 }
 
-/// What a guard gets of its gateway's custody.
+/// The descriptors that a guard needs for its side of the `DescriptorStore`.
 package final class GuardEnd {
     private let channel: FileDescriptor
     private let table: CustodyTable
@@ -95,6 +93,7 @@ package final class GuardEnd {
         self.mute = mute
     }
 
-    /// As long as this lives.
+    /// The channel, the shared table and the optional reset filter socket. They are valid for the lifetime of this
+    /// object.
     package var descriptors: [Int32] { [channel.raw, table.raw] + (mute.map { [$0.socket] } ?? []) }
 }

@@ -3,10 +3,12 @@ import Glibc
 import Posix
 import Synchronization
 
-/// The guard's side of the custody: holds descriptors of the gateway's connections, so that they outlive its process. A
-/// thread of its own takes them, and lets go of those that the gateway has closed.
+/// The guard's side of the `DescriptorStore`. It holds duplicates of the gateway's client sockets so that the
+/// connections outlive the gateway process. A dedicated thread receives them and closes those that the gateway has
+/// closed.
 package final class CustodyKeeper: Sendable {
-    /// A connection that the gateway closes stays in the kernel for so long; its end is sent at once.
+    /// How often the guard closes its duplicates of sockets that the gateway has closed. Such a socket lingers until
+    /// then, but its FIN is sent at once.
     private static let sweepMilliseconds: Int32 = 100
 
     private struct Held {
@@ -42,7 +44,7 @@ package final class CustodyKeeper: Sendable {
         }
     }
 
-    /// Takes what has been passed; false when the gateway is gone.
+    /// Stores all descriptors that are waiting on the channel. Returns false if the gateway has closed the channel.
     private func take(_ held: inout [UInt32: Held]) -> Bool {
         while true {
             switch channel.receive() {
@@ -73,10 +75,10 @@ package final class CustodyKeeper: Sendable {
         }
     }
 
-    /// Lets go at once of the connections that the gateway has taken back.
+    /// Immediately closes the duplicates of the connections that the gateway has withdrawn from the store.
     package func letGo() { held.withLock { sweep(&$0) } }
 
-    /// Connections that are held, busy ones included.
+    /// The number of stored connections, including busy ones.
     package var count: Int {
         held.withLock { held in
             _ = take(&held)
@@ -84,10 +86,11 @@ package final class CustodyKeeper: Sendable {
         }
     }
 
-    /// To be called when the gateway's process has ended, and nothing arrives for `addresses` here any more. Resets the
-    /// connections on which it had begun something, for nobody can go on with that.
-    /// - Returns: connections to the addresses at rest, which are the caller's now, and the ends of all that there were, for a
-    ///   reset can be lost, and the kernel does not know a connection after it.
+    /// Returns the idle connections to `addresses` and resets all others, because a request in flight cannot be
+    /// resumed. Call it once the gateway has exited and no more packets arrive for the addresses.
+    ///
+    /// - Returns: The idle descriptors, which the caller now owns, and the flows of all connections to the addresses.
+    ///   The flows are needed because an RST can be lost, and the kernel forgets a connection once it is reset.
     package func sortOut(_ addresses: Set<IPAddress>) -> (atRest: [Int32], all: [ConnectionRecord.Flow]) {
         defer { stop() }
         return held.withLock { held in
@@ -104,7 +107,7 @@ package final class CustodyKeeper: Sendable {
                 if isOurs, isAtRest(connection.descriptor, place) {
                     atRest.append(connection.descriptor)
                 } else {
-                    // The reset comes from an address that is not here any more.
+                    // The address is no longer assigned here, so sending the RST from it needs IP_TRANSPARENT.
                     try? Socket.setTransparent(connection.descriptor, isIPv4: own?.ip.isIPv4 != false)
                     Socket.abort(connection.descriptor)
                     close(connection.descriptor)
@@ -115,13 +118,13 @@ package final class CustodyKeeper: Sendable {
         }
     }
 
-    /// Whether no more was taken from it than the gateway had answered. Bytes that arrive while they are counted can hide
-    /// that it is.
+    /// Returns whether the gateway has read nothing from the socket since it marked the connection as idle. Checks
+    /// three times, because data that arrives during the check can cause a false negative.
     private func isAtRest(_ descriptor: Int32, _ place: UInt32) -> Bool {
         (0..<3).contains { _ in clinux_consumed_bytes(descriptor) == table.consumed(Int(place)) }
     }
 
-    /// Ends the thread; the connections that are held stay open as long as somebody else has them.
+    /// Stops the thread. The stored connections stay open as long as another process has descriptors for them.
     package func stop() {
         isStopping.store(true, ordering: .releasing)
         shutdown(channel.raw, Int32(SHUT_RDWR))

@@ -3,10 +3,11 @@ import Glibc
 import Posix
 import Synchronization
 
-/// What a gateway tells its guard of the connections in the guard's custody, in memory that both see. The gateway writes,
-/// and says nothing while a connection is busy: the guard finds by the kernel's own count whether it was.
+/// A shared-memory table in which a gateway records the state of the connections that its guard stores. Only the
+/// gateway writes, and only when a connection is idle. The guard detects a busy connection by comparing the kernel's
+/// byte count with the recorded one.
 package final class CustodyTable: @unchecked Sendable {
-    /// One connection's place. Zero everywhere when there is none.
+    /// The table entry of one connection. Its generation is zero if the slot is unused.
     private struct Entry: ~Copyable {
         let generation: Atomic<UInt64>
         let consumed: Atomic<UInt64>
@@ -18,7 +19,7 @@ package final class CustodyTable: @unchecked Sendable {
 
     private static let capacityLimit = 1 << 24
 
-    /// Memory for `capacity` connections; what is never used takes none.
+    /// Creates a memfd for `capacity` connections. Pages that are never touched use no memory.
     package convenience init(capacity: Int) throws(SystemError) {
         precondition(1...Self.capacityLimit ~= capacity, "capacity out of range")
         let raw = clinux_memfd("gwnode-custody")
@@ -30,7 +31,7 @@ package final class CustodyTable: @unchecked Sendable {
         try self.init(memory: memory)
     }
 
-    /// The memory behind a descriptor that another process passed.
+    /// Maps a table whose memfd another process has passed.
     package init(memory: consuming FileDescriptor) throws(SystemError) {
         var status = stat()
         guard fstat(memory.raw, &status) == 0 else { throw SystemError("use shared memory") }
@@ -45,16 +46,16 @@ package final class CustodyTable: @unchecked Sendable {
 
     deinit { munmap(entries, capacity * MemoryLayout<Entry>.stride) }
 
-    /// For another process.
+    /// The table's memfd, for passing to the guard.
     package var raw: Int32 { descriptor.raw }
 
-    /// The connection is at rest; of its input `consumed` bytes have been taken from the kernel.
+    /// Records that the connection is idle after `consumed` bytes in total have been read from its socket.
     package func rest(_ place: Int, generation: UInt64, consumed: UInt64) {
         entries[place].consumed.store(consumed, ordering: .relaxed)
         entries[place].generation.store(generation, ordering: .releasing)
     }
 
-    /// The connection is not in custody any more.
+    /// Withdraws the connection in `slot` from the descriptor store.
     package func clear(_ place: Int) { entries[place].generation.store(0, ordering: .releasing) }
 
     package func generation(_ place: Int) -> UInt64 { entries[place].generation.load(ordering: .acquiring) }

@@ -2,10 +2,10 @@ import CLinux
 import Glibc
 import Posix
 
-/// From where a guard tells the other nodes of a release, and where they answer: a UDP socket of each family.
+/// The UDP sockets, one per address family, on which a guard sends release notices and receives replies.
 final class NoticeSocket: Sendable {
     private let four: FileDescriptor
-    /// Nil where the machine has no IPv6.
+    /// The IPv6 socket, or nil if the machine has no IPv6.
     private let six: Int32?
 
     init() throws(SystemError) {
@@ -24,27 +24,26 @@ final class NoticeSocket: Sendable {
         return FileDescriptor(owning: raw)
     }
 
-    /// What can not be sent is lost.
+    /// Sends a datagram on a best-effort basis, ignoring errors.
     func send(_ bytes: [UInt8], to receiver: SocketAddress) {
         guard let raw = receiver.ip.isIPv4 ? four.raw : six else { return }
         _ = receiver.withSockaddr { sendto(raw, bytes, bytes.count, Int32(MSG_NOSIGNAL), $0, $1) }
     }
 
-    /// Returns when something is to be received, here or by one of `others`, or when the time is over.
+    /// Blocks until one of the UDP sockets or `others` is readable, or `timeout` elapses.
     func wait(within limit: Nanoseconds, or others: [Int32]) {
         var polls = ([four.raw, six ?? -1] + others).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         _ = poll(&polls, nfds_t(polls.count), Int32(limit.milliseconds.rounded(.up)))
     }
 
-    /// A datagram that waits and who sent it; nil when none does.
     func receive() -> ([UInt8], SocketAddress)? {
         Datagram.receive(four.raw) ?? six.flatMap { Datagram.receive($0) }
     }
 }
 
-/// Datagrams with their senders.
 enum Datagram {
-    /// One that waits, at most `OrphanNote.datagramLimit` bytes of it; nil when none does.
+    /// Returns the next pending datagram and its sender without blocking, or nil. The datagram is truncated to
+    /// `OrphanMessage.maxDatagramBytes`.
     static func receive(_ raw: Int32) -> ([UInt8], SocketAddress)? {
         withUnsafeTemporaryAllocation(byteCount: OrphanNote.datagramLimit, alignment: 8) { buffer in
             var storage = sockaddr_storage()

@@ -1,14 +1,15 @@
 import Posix
 import Synchronization
 
-/// Asks the kernel, on a thread of its own, which connections there are to addresses that are about to leave: with many
-/// connections it answers only after milliseconds, for which the addresses do not wait.
+/// Lists the connections to addresses that are about to be removed, using sock_diag on a separate thread. With many
+/// connections that takes milliseconds, which must not delay the removal.
 final class OpenFlows: Sendable {
     private let addresses: Set<IPAddress>
     private let early = Mutex<Set<ConnectionRecord.Flow>>([])
     private let thread = Mutex<Thread?>(nil)
 
-    /// To be made while the addresses are there. The kernel forgets what it resets.
+    /// Starts the scan. Create it while the addresses are still assigned, because the kernel forgets the connections
+    /// that it resets.
     init(to addresses: Set<IPAddress>) {
         self.addresses = addresses
         do throws(SystemError) {
@@ -20,7 +21,8 @@ final class OpenFlows: Sendable {
         } catch { Log.warning("guard: cannot list closing connections: \(error)") }
     }
 
-    /// To be called once, when nobody can connect to the addresses any more: clients may have since the first answer.
+    /// Returns the flows of the first scan and of a second one, which finds clients that connected in between. Call it
+    /// once, after the addresses have become unreachable.
     func all() -> Set<ConnectionRecord.Flow> {
         thread.withLock { $0.take() }?.join()
         return early.withLock { $0 }.union(ask())

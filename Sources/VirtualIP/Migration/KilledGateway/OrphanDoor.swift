@@ -3,21 +3,20 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Where a gateway that was started again finds what the killed one on this machine left: an abstract Unix address with
-/// the interface in its name, at which the former guard waits. The gateway asks once it has the addresses, and gets the
-/// connections themselves, and the names of those that end; the end of the way follows the last one.
+/// The protocol by which a restarted gateway recovers the connections of its killed predecessor on the same machine.
+/// The previous guard listens on an abstract Unix socket named after the interface. Once the gateway holds the
+/// addresses, it sends a request and receives the sockets, the flows to reset, and then EOF.
 ///
-/// Each end checks that the other one belongs to the same user, or to root. Where somebody else has the address, the guard
-/// waits at a variant of it (`ExclusiveName`).
+/// Each side checks that its peer runs as the same user or as root. If an untrusted process has bound the name, the
+/// guard listens on a variant of it (see `AbstractSocketLock`).
 enum OrphanDoor {
     static let question: [UInt8] = [1]
     static let answer: [UInt8] = [2]
-    /// In one datagram.
     static let endedCount = 64
 
     fileprivate static func name(_ interface: String) -> String { "gwnode-left-\(interface)" }
 
-    /// Nil when nobody waits there who may.
+    /// Connects to the abstract socket `name`. Returns nil unless a trusted process listens there.
     fileprivate static func visit(_ name: String) -> FileDescriptor? {
         guard let socket = try? open(), AbstractAddress(name).with({ connect(socket.raw, $0, $1) }) == 0,
             isOneOfUs(socket.raw)
@@ -35,15 +34,15 @@ enum OrphanDoor {
     fileprivate static func isOneOfUs(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
 }
 
-/// The former guard's side.
+/// The socket on which a killed gateway's guard offers the orphaned connections to a restarted gateway on the same
+/// machine.
 final class OpenDoor: Sendable {
-    /// Until a gateway that has asked takes what it is sent.
     private static let sendLimitMilliseconds: Int32 = 1000
 
     private let listening: FileDescriptor
     private let visitor = Mutex<GuardChannel?>(nil)
 
-    /// Fails when another guard waits there.
+    /// Starts listening for a restarted gateway. Throws if another guard is already listening for this interface.
     init(of interface: String) throws(SystemError) {
         let socket = try OrphanDoor.open()
         let name = OrphanDoor.name(interface)
@@ -57,10 +56,11 @@ final class OpenDoor: Sendable {
         listening = socket
     }
 
-    /// What is to be waited for.
+    /// The descriptors to poll for readability.
     var descriptors: [Int32] { [listening.raw] + visitor.withLock { $0.map { [$0.raw] } ?? [] } }
 
-    /// Whether a gateway of this machine has asked. The latest one counts.
+    /// Accepts pending connections and returns whether a gateway has requested the orphans. Only the most recent client
+    /// is kept.
     func isAsked() -> Bool {
         while true {
             let raw = clinux_accept(listening.raw, nil, nil)
@@ -81,12 +81,11 @@ final class OpenDoor: Sendable {
         }
     }
 
-    /// Gives copies of the descriptors to the gateway that has asked. False when it does not take them.
+    /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
     func pass(_ descriptors: [Int32]) -> Bool {
         descriptors.pieces(of: Int(CLINUX_PASSED)).allSatisfy { say(OrphanDoor.answer, passing: Array($0)) }
     }
 
-    /// Names connections that end to it.
     func tell(of ended: [ConnectionRecord.Flow]) -> Bool {
         ended.pieces(of: OrphanDoor.endedCount).allSatisfy { piece in
             var writer = BinaryWriter()
@@ -106,9 +105,10 @@ final class OpenDoor: Sendable {
     }
 }
 
-/// The next gateway's side: a guard of this machine whose gateway was killed, and which has connections of it.
+/// A restarted gateway's connection to the previous guard on this machine, which holds the killed gateway's orphaned
+/// connections.
 package struct FormerGuard: ~Copyable {
-    /// For so long it is of use.
+    /// The time after which the previous guard has certainly exited.
     package static let patience = OrphanedConnections.patience + .seconds(1)
 
     package struct Left {
@@ -120,7 +120,6 @@ package struct FormerGuard: ~Copyable {
     private var hasAsked = false
     private var left = Left()
 
-    /// Nil when there is none.
     package init?(on interface: String) {
         let name = OrphanDoor.name(interface)
         for name in [name] + ExclusiveName.variants(of: name) {
@@ -131,7 +130,8 @@ package struct FormerGuard: ~Copyable {
         return nil
     }
 
-    /// To be called again and again once the addresses are here; nil while something is still to come.
+    /// Requests the orphans on the first call, and returns them once all have arrived. Call it repeatedly after this
+    /// node has claimed the addresses.
     package mutating func take() -> Left? {
         if !hasAsked {
             hasAsked = true

@@ -1,23 +1,22 @@
 import Posix
 import Raft
 
-/// Connections that killed nodes left with their guards, on their way here.
+/// Fetches the connections that killed gateways left with their guards, on this machine or another.
 struct OrphanImports: ~Copyable {
     enum Arrival {
-        /// From another machine.
+        /// The orphaned connections of a gateway on another machine.
         case list(OrphanList)
-        /// From the former gateway of this one.
+        /// The orphaned connections of this machine's previous gateway.
         case connections(FormerGuard.Left)
-        /// Nothing will come any more.
+        /// The fetch was abandoned, and no connections will arrive.
         case nothing
     }
 
     private var pending: OrphanImport?
-    /// A guard of this machine whose gateway was killed before this one was started.
+    /// The connection to a guard on this machine whose gateway was killed before this process started.
     private var former: FormerGuard?
-    /// A former guard is gone by then.
     private let formerDeadline: Instant
-    /// A notice is sent several times.
+    /// The last release notice, which is kept to ignore its retransmissions.
     private var last: ReleaseNotice?
 
     init(on interface: String) {
@@ -37,7 +36,7 @@ struct OrphanImports: ~Copyable {
 
     mutating func take(_ note: OrphanNote, at now: Instant) { pending?.take(note, at: now) }
 
-    /// Acts on the time and on what came. What has arrived as a whole goes to `use`.
+    /// Advances the pending fetches and passes each complete result to `deliver`.
     mutating func turn(_ view: MigrationView?, at now: Instant, _ use: (Arrival) -> Void) {
         if former != nil, view?.heldAddresses.isEmpty == false, let left = former?.take() {
             former = nil
@@ -55,7 +54,7 @@ struct OrphanImports: ~Copyable {
     }
 }
 
-/// Those of one node: asked for when this node holds the addresses.
+/// Fetches the orphaned connections from one remote guard over UDP, once this node holds their addresses.
 private struct OrphanImport {
     enum Turn {
         case waits
@@ -63,16 +62,15 @@ private struct OrphanImport {
         case list(OrphanList)
     }
 
-    /// Until they are here.
     static let patience = Nanoseconds.seconds(5)
-    /// Of a guard that is asked and says nothing; it may be taking many connections out of its kernel.
+    /// How long the guard may leave a request unanswered. It may be busy capturing many connections with TCP_REPAIR.
     private static let silence = Nanoseconds.seconds(2)
 
     private let notice: ReleaseNotice
     private let key: NoticeKey
     private let sender: NoticeListener.Correspondent
     private let deadline: Instant
-    /// Nil until it was asked.
+    /// The time by which the guard must respond, or nil before the first request.
     private var silentUntil: Instant?
     private var receipt: OrphanReceipt
 
@@ -112,7 +110,8 @@ private struct OrphanImport {
         return .waits
     }
 
-    /// Several times, for datagrams get lost.
+    /// Tells the guard that the connections were restored. The message is sent three times, because datagrams can be
+    /// lost.
     func sayTaken(by view: MigrationView?) {
         guard let view else { return }
         for _ in 0..<3 { say(.taken(holder: view.raft.id)) }

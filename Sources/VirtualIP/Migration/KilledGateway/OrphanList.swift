@@ -1,17 +1,17 @@
 import Posix
 
-/// What a killed gateway leaves to the next holder of its addresses.
+/// The connections that a killed gateway leaves to the next holder of its addresses.
 package struct OrphanList: Equatable, Sendable {
     private static let version: UInt8 = 2
 
-    /// Connections at rest: they go on.
+    /// The TCP_REPAIR images of the idle connections, which can be resumed.
     package var images: [TCPConnectionImage]
-    /// Other connections, which end. The kernel tells their clients as it closes what the gateway had, but some of it only
-    /// once the addresses are off the machine, and then in vain.
+    /// The other connections, whose clients must be reset. The kernel closes some of the gateway's sockets only after
+    /// the addresses are removed, so its own FIN or RST never arrives.
     package var ended: [ConnectionRecord.Flow]
 
-    /// - Parameter open: All connections that there were; of more than `SharedConnections.capacity` clients learn of the end
-    ///   only when they send something.
+    /// Creates the list from the idle connections and `open`, the flows of all connections. At most
+    /// `ConnectionRecordTable.capacity` clients are reset actively; the rest notice only when they send something.
     package init(_ images: [TCPConnectionImage], open: Set<ConnectionRecord.Flow>) {
         self.images = images
         ended = Array(open.subtracting(images.lazy.map(\.flow)).prefix(SharedConnections.capacity))
@@ -19,7 +19,6 @@ package struct OrphanList: Equatable, Sendable {
 
     package var isEmpty: Bool { images.isEmpty && ended.isEmpty }
 
-    /// Those that end when only `flows` could be made at the next holder.
     package func endings(goingOn flows: Set<ConnectionRecord.Flow>) -> [ConnectionRecord.Flow] {
         ended + images.lazy.map(\.flow).filter { !flows.contains($0) }
     }

@@ -1,28 +1,28 @@
 import Posix
 import Raft
 
-/// What a guard whose gateway is gone and the next holder of its addresses say to each other, by UDP, about the
-/// connections that were left: the holder asks for parts of their description until it has all.
+/// A UDP message between a killed gateway's guard and the next holder of its addresses. The holder requests chunks of
+/// the encoded `OrphanList` until it has all of them.
 ///
-/// Signed, like a `ReleaseNotice`, with the key of the gateway that is gone.
+/// Like an `AddressReleaseNotice`, the message is signed with the killed gateway's key.
 package struct OrphanNote: Equatable, Sendable {
     package enum Content: Equatable, Sendable {
-        /// `holder` leads in `term`, holds the addresses, and wants up to `count` parts from the byte `offset` on.
+        /// `holder`, which leads in `term` and holds the addresses, requests up to `count` chunks from byte `offset`
+        /// on.
         case ask(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
-        /// Bytes from `offset` on, of `total`.
+        /// A chunk that starts at byte `offset` of an encoded list of `total` bytes.
         case part(offset: UInt32, total: UInt32, [UInt8])
-        /// The holder has all of them.
+        /// The next holder has received and restored all connections.
         case taken(holder: NodeID)
     }
 
-    /// Bytes of one part, so that a datagram is one packet on any link.
+    /// The payload size of one chunk, which is small enough to avoid IP fragmentation on any link.
     package static let partBytes = 1200
-    /// Parts that are asked for at once.
     package static let window: UInt32 = 64
     package static let datagramLimit = partBytes + 128
     private static let format: UInt8 = 0xb1
 
-    /// The node that is gone, and the term in which it held the addresses.
+    /// The node whose gateway was killed. `term` is the term in which it held the addresses.
     package var node: NodeID
     package var term: Term
     package var content: Content
@@ -58,7 +58,7 @@ package struct OrphanNote: Equatable, Sendable {
         return writer.bytes
     }
 
-    /// Nil unless it is whole and signed with the key of the node that it names.
+    /// Decodes a message. Returns nil unless it is well-formed and signed with the key of the node that it names.
     package init?(_ bytes: [UInt8], key: (NodeID) -> NoticeKey?) {
         var reader = BinaryReader(bytes)
         do throws(DecodingFault) {

@@ -1,12 +1,9 @@
 import Posix
 
-/// Puts the parts of a list of orphaned connections together, and decides for which to ask when.
-///
-/// A pure core: parts and times in, questions out.
+/// Reassembles an encoded `OrphanList` from UDP chunks, and decides which chunks to request when. This is a pure state
+/// machine.
 package struct OrphanReceipt: Sendable {
-    /// A question whose answer does not come is asked again.
     package static let retry = Nanoseconds.milliseconds(5)
-    /// Of the description of all connections.
     package static let byteLimit = 64 << 20
 
     package struct Question: Sendable {
@@ -16,19 +13,16 @@ package struct OrphanReceipt: Sendable {
 
     private var bytes: [UInt8] = []
     private var isThere: [Bool] = []
-    /// Parts before it are all there.
     private var firstMissing = 0
-    /// The end of what was last asked for, in parts.
+    /// The index after the last chunk that was requested.
     private var askedEnd = 0
-    /// When the next question is due.
     package private(set) var nextDeadline: Instant
 
     package init(at now: Instant) { nextDeadline = now }
 
-    /// Nil until all parts are there.
+    /// The encoded list, or nil until all chunks have arrived.
     package var whole: [UInt8]? { !isThere.isEmpty && firstMissing == isThere.count ? bytes : nil }
 
-    /// What is to be asked now.
     package mutating func due(at now: Instant) -> Question? {
         guard whole == nil, now >= nextDeadline else { return nil }
         nextDeadline = now + Self.retry
@@ -36,7 +30,7 @@ package struct OrphanReceipt: Sendable {
         return Question(offset: UInt32(firstMissing * OrphanNote.partBytes), count: OrphanNote.window)
     }
 
-    /// A part that does not fit to the others is none.
+    /// Stores a chunk. A chunk whose offset, size or total is inconsistent is ignored.
     package mutating func take(offset: UInt32, total: UInt32, _ part: [UInt8], at now: Instant) {
         let (offset, total) = (Int(offset), Int(total))
         guard 1...Self.byteLimit ~= total else { return }
@@ -51,7 +45,7 @@ package struct OrphanReceipt: Sendable {
         bytes.replaceSubrange(offset..<offset + part.count, with: part)
         isThere[index] = true
         while firstMissing < isThere.count, isThere[firstMissing] { firstMissing += 1 }
-        // The next window can be asked for as soon as this one is there.
+        // The current window is complete, so request the next one immediately.
         if firstMissing >= askedEnd { nextDeadline = now }
     }
 }

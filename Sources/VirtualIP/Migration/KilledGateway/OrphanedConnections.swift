@@ -3,18 +3,17 @@ import Posix
 import Raft
 import Synchronization
 
-/// The connections that a killed gateway left, in the hands of its guard: takes them out of the kernel and gives them to
-/// the first node that holds the addresses after it, or back to the gateway of this one when that is it. It has a thread
-/// of its own.
+/// Runs in the guard after its gateway was killed. It captures the orphaned connections with TCP_REPAIR and hands them
+/// to the next holder of the addresses, which may be a restarted gateway on this machine. It has a dedicated thread.
 ///
-/// They are given to one node and never to another: two machines must not go on with one connection.
+/// The connections go to exactly one node, because two machines must never continue the same connection.
 final class OrphanedConnections: Sendable {
-    /// Until somebody has come for them. It is long because a gateway may have to be started again; another node comes
-    /// within milliseconds. A client that asks later finds its connection reset.
+    /// How long the guard waits for the next holder. Another node asks within milliseconds, but restarting a gateway
+    /// takes longer. After this time the connections are lost, and clients get an RST when they next send.
     static let patience = Nanoseconds.seconds(10)
 
     private let socket: NoticeSocket
-    /// Nil when another guard waits there.
+    /// The listener for a restarted gateway, or nil if another guard is already listening.
     private let door: OpenDoor?
     private let node: NodeID
     private let term: Term
@@ -22,11 +21,12 @@ final class OrphanedConnections: Sendable {
     private let taken: @Sendable () -> Void
     private let thread = Mutex<Thread?>(nil)
 
-    /// To be made when the addresses are off the interface.
+    /// Starts the export. Call it only after the addresses are removed from the interface.
+    ///
     /// - Parameters:
-    ///   - open: Begun while `addresses` were on the interface.
-    ///   - term: In which they were held.
-    ///   - taken: Called when another node has made the connections.
+    ///   - open: A scan that was started while `addresses` were still assigned.
+    ///   - term: The term in which the addresses were held.
+    ///   - onTaken: Called when another node has restored the connections.
     init(
         _ keeper: CustodyKeeper, of addresses: Set<IPAddress>, open: OpenFlows, on interface: String,
         by witnesses: Witnesses, term: Term, through socket: NoticeSocket, taken: @escaping @Sendable () -> Void
@@ -52,7 +52,7 @@ final class OrphanedConnections: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// Until they are taken, or nobody has come for them in time.
+    /// Blocks until the connections have been taken over or the timeout has elapsed.
     func wait() { thread.withLock { $0.take() }?.join() }
 
     private func serve(_ left: Left, _ list: OrphanList) {
@@ -107,7 +107,7 @@ final class OrphanedConnections: Sendable {
     }
 }
 
-/// Connections that are out of the kernel's hands, and end silently with this.
+/// Sockets in TCP_REPAIR mode. They close without a FIN or RST when this object is released.
 private final class Left {
     private var sockets: [RepairedSocket] = []
 
@@ -125,7 +125,7 @@ private final class Left {
 
     var images: [TCPConnectionImage] { sockets.map(\.image) }
 
-    /// The connections go on here, in the hands of the caller.
+    /// Takes the sockets out of TCP_REPAIR mode and returns their descriptors, which the caller now owns.
     func resume() -> [Int32] {
         defer { sockets = [] }
         return sockets.compactMap { (try? $0.resume())?.take() }

@@ -1,9 +1,9 @@
 import CLinux
 import Posix
 
-/// What a relay's packet socket is to hear, as a program of classic BPF (linux/filter.h): ARP, neighbour advertisements,
-/// and the TCP segments of `HeldArrivals.Scope` for some addresses, so that other traffic of a busy machine never reaches
-/// the socket. Of an IPv6 address it looks at the last word only.
+/// Builds the classic BPF program (linux/filter.h) for the relay's packet socket. It accepts only ARP, neighbour
+/// advertisements and the TCP segments in a `PacketRelayBuffer.Scope` for the given addresses, so a busy machine's
+/// other traffic never reaches the socket. For IPv6 it compares only the last 32 bits of an address.
 struct ArrivalFilter {
     private enum Label: Hashable {
         case four, fourFlags, six, sixSegment, sixFlags, accept, drop
@@ -11,7 +11,8 @@ struct ArrivalFilter {
 
     private enum Step {
         case load(Int32, UInt32)
-        /// Goes to `yes` if it is true of what was loaded; nil is the next step.
+        /// A conditional jump on the accumulator, to `yes` if the test holds and otherwise to `no`. A nil label means
+        /// the next instruction.
         case test(Int32, UInt32, yes: Label?, no: Label?)
         case mask(UInt32)
         case answer(UInt32)
@@ -24,7 +25,8 @@ struct ArrivalFilter {
     private static let synAndAcknowledgement: UInt32 = 0x12
     private static let syn: UInt32 = 0x02
 
-    /// - Parameter addresses: At most `GatewayConfiguration.Limit.virtualAddresses`, as the distance of a jump is limited.
+    /// Returns the BPF program. Pass at most `GatewayConfiguration.Limit.virtualAddresses` addresses, because BPF jump
+    /// offsets have only 8 bits.
     static func program(_ scope: HeldArrivals.Scope, for addresses: Set<IPAddress>) -> [sock_filter] {
         let protocolField = UInt32(bitPattern: SKF_AD_OFF + SKF_AD_PROTOCOL)
         let head: [Step] = [
@@ -41,7 +43,7 @@ struct ArrivalFilter {
         let words = addresses.filter(\.isIPv4).map(\.v4)
         return [
             .label(.four), .load(BPF_B | BPF_ABS, 9), .test(BPF_JEQ, tcp, yes: nil, no: .drop),
-            // No fragment of a packet.
+            // Drop IP fragments.
             .load(BPF_H | BPF_ABS, 6), .test(BPF_JSET, 0x3fff, yes: .drop, no: nil),
             .load(BPF_W | BPF_ABS, 16),
         ] + words.map { .test(BPF_JEQ, $0, yes: .fourFlags, no: nil) } + [
@@ -50,7 +52,7 @@ struct ArrivalFilter {
             + flags(
                 scope,
                 [
-                    // The length of the IPv4 header goes into the index.
+                    // Load the IPv4 header length into the index register, then the TCP flags relative to it.
                     .load(BPF_LDX | BPF_B | BPF_MSH, 0), .load(BPF_B | BPF_IND, 13),
                 ])
     }
@@ -89,7 +91,7 @@ struct ArrivalFilter {
             switch step {
             case .label: break
             case .load(let code, let value):
-                // BPF_LD is zero, so that a load of the index names its class by itself.
+                // BPF_LD is zero, so the class is unchanged if `code` already contains BPF_LDX.
                 program.append(sock_filter(code: UInt16(BPF_LD | code), jt: 0, jf: 0, k: value))
             case .mask(let value):
                 program.append(sock_filter(code: UInt16(BPF_ALU | BPF_AND | BPF_K), jt: 0, jf: 0, k: value))

@@ -3,20 +3,20 @@ import Glibc
 import Posix
 import Synchronization
 
-/// Listens, while addresses leave this machine, for the TCP segments that arrive for them, and passes these on to the
-/// machine that announces the addresses next (`HeldArrivals`). It has a thread of its own.
+/// Captures the TCP segments that arrive for addresses while they move away, and forwards them to the machine that
+/// announces the addresses next (see `PacketRelayBuffer`). Runs on a dedicated thread.
 ///
-/// It hears of a packet before the kernel gate drops it, and answers nothing itself.
+/// Its packet socket sees each packet before the kernel gate drops it. The relay never responds to a packet itself.
 package final class ArrivalRelay: Sendable {
-    /// For how long arrivals are kept and passed on; longer than a mover holds them back.
+    /// How long packets are buffered and forwarded. This is longer than a move blocks them.
     package static let duration = Nanoseconds.seconds(1)
 
     private struct State {
-        /// Empty when nothing is kept.
+        /// The addresses whose packets are buffered. Empty while the relay is idle.
         var addresses: Set<IPAddress> = []
         var scope = HeldArrivals.Scope.newConnections
         var awaitsConnections = false
-        /// These stay here after all.
+        /// The addresses whose move was cancelled, and whose buffered SYNs are to be delivered locally.
         var returning: Set<IPAddress> = []
         var endsAt = Instant.zero
         var isStopping = false
@@ -29,12 +29,12 @@ package final class ArrivalRelay: Sendable {
     private let wake: WakeEvent
     private let thread = Mutex<Thread?>(nil)
 
-    /// Needs CAP_NET_RAW. The socket hears nothing before `begin`.
+    /// Opens the packet socket, which needs CAP_NET_RAW. It captures nothing until `start` is called.
     package init(interface: UInt32) throws(SystemError) {
         socket = try PacketSocket(interface: interface)
         wake = try WakeEvent()
         self.interface = interface
-        // Of what waits to be read; the kernel counts more for a packet than it has bytes.
+        // Enlarge the receive buffer. The kernel charges more than a packet's length against it.
         try? Socket.enlarge(socket.raw, .receiving, toHold: HeldArrivals.Limit.bytes)
         var on: Int32 = 1
         setsockopt(socket.raw, SOL_PACKET, PACKET_IGNORE_OUTGOING, &on, socklen_t(MemoryLayout<Int32>.size))
@@ -42,9 +42,9 @@ package final class ArrivalRelay: Sendable {
         thread.withLock { $0 = started }
     }
 
-    /// From now on arrivals for `addresses` are kept, too; not those from before. Without a `scope` it stays as it is,
-    /// which is new connections at first. With `awaitsConnections` segments of open ones are passed on from
-    /// `connectionsAreThere` on.
+    /// Starts buffering packets for `addresses`, in addition to any current ones. A nil `scope` keeps the current
+    /// scope, which is initially new connections. With `awaitsConnections`, segments of established connections are
+    /// forwarded only after `connectionsRestored`.
     package func begin(
         _ addresses: Set<IPAddress>, _ scope: HeldArrivals.Scope? = nil, awaitsConnections: Bool = false
     ) {
@@ -66,7 +66,8 @@ package final class ArrivalRelay: Sendable {
         wake.signal()
     }
 
-    /// This machine keeps `addresses`, and lets in again what arrives: who asked for a connection meanwhile gets it.
+    /// Delivers the buffered SYNs for `addresses` to the local stack, because this machine keeps the addresses after
+    /// all.
     package func letIn(_ addresses: Set<IPAddress>) {
         let isMeant = state.withLock { state in
             state.returning.formUnion(addresses.intersection(state.addresses))
@@ -75,19 +76,19 @@ package final class ArrivalRelay: Sendable {
         if isMeant { wake.signal() }
     }
 
-    /// The next holder has made the open connections.
+    /// Signals that the next holder has restored the open connections, so their segments can be forwarded.
     package func connectionsAreThere() {
         state.withLock { $0.awaitsConnections = false }
         wake.signal()
     }
 
-    /// Ends the thread, once what is kept has been passed on or is too old.
+    /// Tells the thread to stop once the current relay period is over. Does not wait for it.
     package func stop() {
         endSoon()
         thread.withLock { $0.take() }?.join()
     }
 
-    /// The same without waiting for it.
+    /// Detaches the thread, which exits once the current relay period is over.
     func endSoon() {
         tellToEnd()
         thread.withLock { $0.take() }?.detach()
@@ -98,16 +99,16 @@ package final class ArrivalRelay: Sendable {
         wake.signal()
     }
 
-    /// The body of the thread.
     private func run() {
         var arrivals = noArrivals()
-        // The longest packet that IP can tell of.
+        // The buffer fits the largest possible IP packet.
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         while let left = timeLeft(&arrivals) {
             var polls = [socket.raw, wake.raw].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             _ = poll(&polls, nfds_t(polls.count), left == .zero ? -1 : Int32(left.milliseconds.rounded(.up)))
             if polls[1].revents != 0 { wake.clear() }
-            // A packet may be the first to tell that a relay has begun.
+            // Reload the state on every wakeup, because a packet may arrive before the wake event of a new relay
+            // period.
             let state = state.withLock { state in
                 defer { Self.endReturning(&state) }
                 return state
@@ -125,12 +126,13 @@ package final class ArrivalRelay: Sendable {
         }
     }
 
-    /// For a relay that begins: the link may have another hardware address or MTU than it had.
+    /// Creates an empty buffer for a new relay period. The link's MAC address or MTU may have changed since the last
+    /// one.
     private func noArrivals() -> HeldArrivals {
         HeldArrivals(own: socket.hardware, packetBytes: Self.packetBytes(socket.raw, interface))
     }
 
-    /// A relay that has nothing else to keep ends with that.
+    /// Stops buffering for the addresses that stay on this machine, and ends the relay period if no others remain.
     private static func endReturning(_ state: inout State) {
         if state.returning.isEmpty { return }
         let others = state.addresses.subtracting(state.returning)
@@ -138,7 +140,7 @@ package final class ArrivalRelay: Sendable {
         if others.isEmpty { state.endsAt = .now() } else { state.addresses = others }
     }
 
-    /// Of the present relay, zero when there is none; nil when the thread is to end.
+    /// Returns the time left in the current relay period, zero if the relay is idle, or nil if the thread should exit.
     private func timeLeft(_ arrivals: inout HeldArrivals) -> Nanoseconds? {
         state.withLock { state -> Nanoseconds? in
             guard !state.addresses.isEmpty else { return state.isStopping ? nil : .zero }
@@ -153,7 +155,7 @@ package final class ArrivalRelay: Sendable {
         }
     }
 
-    /// What can not be sent is lost, as it would have been without the relay.
+    /// Forwards a packet and ignores errors, because the packet would also have been lost without the relay.
     private func send(_ forward: HeldArrivals.Forward) {
         let protocolNumber =
             switch forward.packet.version {
@@ -163,7 +165,7 @@ package final class ArrivalRelay: Sendable {
         try? socket.send("an arrival", forward.packet.bytes, protocolNumber, to: forward.target)
     }
 
-    /// The longest packet that the link takes.
+    /// Returns the interface's MTU, or 1500 if it cannot be read.
     private static func packetBytes(_ raw: Int32, _ interface: UInt32) -> Int {
         var request = ifreq()
         let isNamed = withUnsafeMutableBytes(of: &request) {

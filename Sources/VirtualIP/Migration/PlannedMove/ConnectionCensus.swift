@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 import Posix
 
-/// Knows TCP connections by asking the kernel (sock_diag(7)), which also knows those that no worker has accepted yet
-/// and those whose last bytes the client has not acknowledged.
+/// Queries the kernel's TCP connections through sock_diag(7). Unlike the workers, the kernel also knows connections in
+/// the accept queue and closed ones with unacknowledged data.
 package struct ConnectionCensus: ~Copyable {
     private static let answerTimeout = timeval(tv_sec: 0, tv_usec: 100_000)
     private static let bufferBytes = 64 << 10
-    /// The states (include/net/tcp_states.h) of a connection on which something may still be under way: all but those
-    /// in which the client has acknowledged everything, our FIN included.
+    /// A bit mask of the TCP states (include/net/tcp_states.h) in which data may still be in flight. It excludes the
+    /// states in which the client has acknowledged everything, including the FIN.
     private static let states: UInt32 = [1, 3, 4, 8, 9, 11, 12].reduce(0) { $0 | 1 << $1 }
 
     let descriptor: FileDescriptor
@@ -21,14 +21,15 @@ package struct ConnectionCensus: ~Copyable {
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
     }
 
-    /// How many connections of clients to `addresses` are not finished.
+    /// Returns the number of unfinished client connections to `addresses`, ignoring unresponsive clients.
     package borrowing func connections(to addresses: Set<IPAddress>) throws(SystemError) -> Int {
         var count = 0
         try forEach(to: addresses) { if !Self.isGivenUp($0) { count += 1 } }
         return count
     }
 
-    /// Those that both ends have made. This machine may send in vain since it lost the address, while the client waits.
+    /// Returns the connections to `addresses` that completed the TCP handshake. Unresponsive ones are included, because
+    /// the client may still be waiting while this machine retransmits from an address that it has lost.
     package borrowing func flows(to addresses: Set<IPAddress>) throws(SystemError) -> [ConnectionRecord.Flow] {
         var flows: [ConnectionRecord.Flow] = []
         try forEach(to: addresses) { message in
@@ -37,7 +38,8 @@ package struct ConnectionCensus: ~Copyable {
         return flows
     }
 
-    /// The same; none, and said, where the kernel does not tell.
+    /// Returns the connections to `addresses` that completed the TCP handshake. If sock_diag fails, logs a warning and
+    /// returns none.
     package static func knownFlows(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         if addresses.isEmpty { return [] }
         do throws(SystemError) { return try ConnectionCensus().flows(to: addresses) } catch {
@@ -69,7 +71,7 @@ package struct ConnectionCensus: ~Copyable {
         while try !takeAnswer(addresses, body) {}
     }
 
-    /// True at the end of the list.
+    /// Reads one datagram of the socket dump and calls `body` for each matching socket. Returns true at NLMSG_DONE.
     private borrowing func takeAnswer(
         _ addresses: Set<IPAddress>, _ body: (inet_diag_msg) -> Void
     ) throws(SystemError) -> Bool {
@@ -96,13 +98,13 @@ package struct ConnectionCensus: ~Copyable {
         }
     }
 
-    /// Whether the client has gone: it did not acknowledge our SYN within a second, or what was sent twice again. Such
-    /// connections are left from when this machine last lost the address.
+    /// Returns whether the client seems to be gone: the SYN-ACK was retransmitted (after a second), or data was
+    /// retransmitted twice. Such sockets remain from the last time that this machine lost the address.
     static func isGivenUp(_ message: inet_diag_msg) -> Bool {
         message.idiag_retrans > (isNew(message) ? 0 : 1)
     }
 
-    /// Whether the client has not answered our SYN yet.
+    /// Returns whether the socket is in SYN-RECEIVED, where the client has not acknowledged the SYN-ACK yet.
     private static func isNew(_ message: inet_diag_msg) -> Bool { [3, 12].contains(message.idiag_state) }
 }
 

@@ -3,10 +3,10 @@ import Posix
 import Raft
 import Synchronization
 
-/// Takes the open connections of clients to the node that is to hold their addresses next. Used by the thread that moves
-/// the addresses, while nothing arrives for these any more.
+/// Exports open client connections to the next holder of their addresses. The thread that moves the addresses uses it
+/// while all inbound traffic to them is blocked.
 package final class ConnectionExporter: Sendable {
-    /// Until the other node has made all connections anew, beside what each of them takes.
+    /// How long to wait for the next holder to restore the connections, in addition to `timeoutPerConnection` for each.
     private static let answerLimit = Nanoseconds.milliseconds(300)
     private static let timeOfOne = Nanoseconds.microseconds(500)
     private static let pauseMilliseconds: Int32 = 1
@@ -14,7 +14,7 @@ package final class ConnectionExporter: Sendable {
     private struct Awaited {
         var move: UInt64
         var nextHolder: NodeID
-        /// Nil until the answer has come.
+        /// The number of connections that the next holder restored, or nil until it has acknowledged the offer.
         var taken: Int?
     }
 
@@ -29,13 +29,14 @@ package final class ConnectionExporter: Sendable {
         self.rebuilder = rebuilder
     }
 
-    /// Those that ended before, for which clients may wait all the same: what they were told may have been lost.
+    /// Returns the connections that were already closed but whose clients may still be waiting, because the RST may
+    /// have been lost.
     package func endings(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
         rebuilder?.endings(to: addresses) ?? []
     }
 
-    /// Takes the connections out of this kernel. What can not be moved, because the client has just ended it or did not
-    /// take what it was sent, ends silently.
+    /// Captures the connections with TCP_REPAIR. A connection is dropped silently if it cannot be moved, because the
+    /// client has just closed it or has not read what it was sent.
     package func export(_ departing: DepartingConnections) -> ExportedConnections {
         var exported = ExportedConnections(departing.addresses)
         for socket in departing.take() {
@@ -50,8 +51,9 @@ package final class ConnectionExporter: Sendable {
         return exported
     }
 
-    /// Returns when `nextHolder` has them, false when it does not say so in time.
-    /// - Parameter left: Connections that do not go along, and of whose end `nextHolder` is to tell.
+    /// Sends the connections to `nextHolder` and blocks until it acknowledges them. Returns false on a timeout.
+    ///
+    /// - Parameter flowsToReset: The connections that do not move, and whose clients `nextHolder` must reset.
     package func offer(_ exported: ExportedConnections, left: [ConnectionRecord.Flow], to nextHolder: NodeID) -> Bool {
         awaited.withLock { $0 = Awaited(move: exported.move, nextHolder: nextHolder) }
         defer { awaited.withLock { $0 = nil } }
@@ -73,24 +75,26 @@ package final class ConnectionExporter: Sendable {
         return false
     }
 
-    /// Should the machine of `nextHolder` die before that shares them.
+    /// Keeps records of the exported connections, so that they can be rebuilt if `nextHolder` dies before it shares
+    /// them.
     package func remember(_ exported: ExportedConnections, at nextHolder: NodeID) {
         rebuilder?.carried(exported.images, to: nextHolder)
     }
 
-    /// The connections go on here, whatever became of the offer.
+    /// Cancels the offer, whether or not it was acknowledged, because the connections stay on this node.
     package func withdraw(_ exported: ExportedConnections, from nextHolder: NodeID) {
         rebuilder?.stayed(at: Set(exported.addresses))
         host.send(.withdrawn(move: exported.move), to: [nextHolder])
     }
 
-    /// The other node has them; they end here, without a word to the clients.
+    /// Completes the move by closing the local sockets without a FIN or RST, because the other node now has the
+    /// connections.
     package func forget(_ exported: ExportedConnections) {
         exported.abandon()
         tally.movedAway(exported.images.count)
     }
 
-    /// On the consensus thread: the answer to an offer.
+    /// Handles the next holder's acknowledgement of an offer. Called on the consensus thread.
     func answered(move: UInt64, by node: NodeID, taken: Int) {
         awaited.withLock { awaited in
             guard awaited?.move == move, awaited?.nextHolder == node else { return }

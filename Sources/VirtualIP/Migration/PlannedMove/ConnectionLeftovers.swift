@@ -2,33 +2,35 @@ import CLinux
 import Glibc
 import Posix
 
-/// What a kernel still has of connections that have ended, while their addresses were elsewhere and clients used the same
-/// ports again, or went on at other machines. It would answer such a client with numbers that mean nothing to it, instead
-/// of resetting it, and a connection between the same ends can not always be made.
+/// Destroys the stale sockets of closed connections. While an address was elsewhere, a client may have reused its port
+/// or continued on another machine. A stale socket would answer that client with wrong sequence numbers instead of an
+/// RST, and can prevent restoring a connection with the same 4-tuple.
 extension ConnectionCensus {
-    /// What is known of a connection of which the kernel may have something left.
+    /// The fate of a connection for which the kernel may still have a stale socket.
     package enum Leftover {
-        /// It went on elsewhere, and is to be made here: whatever ends here is an earlier state of it.
+        /// The connection continued elsewhere and is being restored here, so any closing socket for it is outdated.
         case goesOn
-        /// It has ended, and its client is asked again and again for its numbers.
+        /// The connection has ended, and its client is being probed in order to reset it.
         case hasEnded
     }
 
-    /// TCP_FIN_WAIT2 and TCP_TIME_WAIT (include/net/tcp_states.h): all that was to be said was said.
+    /// TCP_FIN_WAIT2 and TCP_TIME_WAIT (include/net/tcp_states.h), in which the client has acknowledged all data and
+    /// the FIN.
     private static let ended: Set<UInt8> = [5, 6]
-    /// TCP_FIN_WAIT1, TCP_LAST_ACK and TCP_CLOSING: the client has not acknowledged the end.
+    /// TCP_FIN_WAIT1, TCP_LAST_ACK and TCP_CLOSING, in which the client has not acknowledged the FIN.
     private static let ending: Set<UInt8> = [4, 9, 11]
-    /// A client that can still do something with such an end acknowledges something within this time, as it is asked meanwhile.
+    /// A closing socket counts as stale after this long without an ACK. The client is probed meanwhile, so it would
+    /// have responded if it still used the connection.
     private static let silenceMilliseconds: UInt32 = 500
 
     fileprivate struct Found {
         var message: inet_diag_msg
-        /// Since the client acknowledged something that was sent to it; nil where the kernel does not say.
+        /// The time since the client's last ACK (`tcpi_last_ack_recv`), or nil if the kernel does not report it.
         var silentMilliseconds: UInt32?
     }
 
-    /// Has the kernel forget the connection between these ends, unless it is open, or has ended and its client still hears of
-    /// it from there. A kernel without CONFIG_INET_DIAG_DESTROY keeps it.
+    /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
+    /// client. Has no effect on a kernel without CONFIG_INET_DIAG_DESTROY.
     package borrowing func clear(_ flow: ConnectionRecord.Flow, _ leftover: Leftover) throws(SystemError) {
         var request = inet_diag_req_v2()
         request.sdiag_family = UInt8(flow.local.family)
@@ -38,7 +40,7 @@ extension ConnectionCensus {
         guard let found = try answer(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
             Self.isLeft(found, leftover)
         else { return }
-        // That very one, which its cookie names, and none that took its place meanwhile.
+        // Use the returned ID, whose cookie ensures that a newer socket with the same 4-tuple is not destroyed.
         request.id = found.message.id
         request.sdiag_family = found.message.idiag_family
         _ = try answer(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)
@@ -53,7 +55,8 @@ extension ConnectionCensus {
         }
     }
 
-    /// Nil where the kernel has none, has nothing more to say, or does not do it.
+    /// Sends a sock_diag request for one socket. Returns nil if the socket does not exist, or the kernel replies with
+    /// only an acknowledgement or an error.
     private borrowing func answer(
         to request: inet_diag_req_v2, _ type: Int32, flags: Int32
     ) throws(SystemError) -> Found? {
@@ -76,7 +79,7 @@ extension ConnectionCensus {
 extension ConnectionCensus.Found {
     private static let silenceOffset = MemoryLayout<tcp_info>.offset(of: \.tcpi_last_ack_recv)!
 
-    /// Nil for what is cut short.
+    /// Parses an `inet_diag_msg` and its attributes. Returns nil if the message is truncated.
     fileprivate init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= MemoryLayout<inet_diag_msg>.size else { return nil }
         message = bytes.loadUnaligned(as: inet_diag_msg.self)
@@ -98,7 +101,7 @@ extension inet_diag_sockid {
         idiag_dport = flow.peer.port.bigEndian
         withUnsafeMutableBytes(of: &idiag_src) { $0.copyBytes(from: flow.local.ip.networkBytes) }
         withUnsafeMutableBytes(of: &idiag_dst) { $0.copyBytes(from: flow.peer.ip.networkBytes) }
-        // INET_DIAG_NOCOOKIE: any.
+        // This value is INET_DIAG_NOCOOKIE, which matches any socket.
         idiag_cookie = (.max, .max)
     }
 }

@@ -1,25 +1,27 @@
 import Posix
 import Synchronization
 
-/// Open connections of clients that are to go on at another node, gathered from all workers while their addresses are
-/// on their way there. Shared by the workers and whoever moves the addresses.
+/// Collects from all workers the open client connections that are moving to another node or process. Shared between the
+/// workers and the thread that moves the addresses.
 package final class DepartingConnections: Sendable {
-    /// Whose clients are meant.
+    /// The virtual addresses whose connections are moving.
     package let addresses: Set<IPAddress>
-    /// All clients are meant, and another process of this machine goes on with them: what can not go along stays.
+    /// Whether all connections move to the new process of an upgrade on this machine. Those that cannot move then stay
+    /// with the old process.
     package let areForNewProcess: Bool
     private let sockets = Mutex<[DetachedSocket]>([])
     private let awaited = Atomic(0)
     private let unasked: Atomic<Int>
 
-    /// - Parameter workers: How many are asked what is under way.
+    /// Creates a collection for a move to another node. `workers` is the number of workers that will report their
+    /// in-flight requests.
     package init(addresses: Set<IPAddress>, workers: Int) {
         self.addresses = addresses
         areForNewProcess = false
         unasked = Atomic(workers)
     }
 
-    /// Of all clients, to another process of this machine.
+    /// Creates a collection for an upgrade, in which all connections move to a new process on this machine.
     package init() {
         addresses = []
         areForNewProcess = true
@@ -30,18 +32,18 @@ package final class DepartingConnections: Sendable {
         for socket in sockets.withLock({ $0 }) { _ = FileDescriptor(owning: socket.descriptor) }
     }
 
-    /// Whether all requests have been answered that were under way when the departure was announced.
+    /// Whether all requests that were in flight when the move was announced have completed.
     package var areAnswered: Bool {
         unasked.load(ordering: .acquiring) == 0 && awaited.load(ordering: .acquiring) == 0
     }
 
-    /// The connections that have been let go of and not taken.
+    /// The number of sockets that the workers have detached and that have not been taken yet.
     package var count: Int { sockets.withLock { $0.count } }
 
-    /// The kernel's descriptors of these, for questions only.
+    /// The descriptors of the detached sockets, for inspection only. The caller must not close them.
     package var descriptors: [Int32] { sockets.withLock { $0.map(\.descriptor) } }
 
-    /// Hands over all sockets so far; the caller closes them.
+    /// Removes and returns all sockets collected so far. The caller must close them.
     package func take() -> [DetachedSocket] {
         sockets.withLock { sockets in
             defer { sockets = [] }
@@ -51,7 +53,7 @@ package final class DepartingConnections: Sendable {
 
     package func add(_ socket: DetachedSocket) { sockets.withLock { $0.append(socket) } }
 
-    /// A worker has counted the requests that it has under way.
+    /// Records one worker's number of in-flight requests. Each worker calls this exactly once.
     package func await(_ requests: Int) {
         awaited.add(requests, ordering: .acquiringAndReleasing)
         unasked.subtract(1, ordering: .acquiringAndReleasing)

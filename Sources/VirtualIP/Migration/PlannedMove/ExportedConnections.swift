@@ -1,8 +1,8 @@
 import Posix
 
-/// Connections that are out of this kernel's hands.
+/// Connections that were captured with TCP_REPAIR for a move to another node.
 package struct ExportedConnections {
-    /// By which both nodes know them.
+    /// A random ID by which both nodes identify the move.
     let move = UInt64.random(in: 1 ... .max)
     let addresses: [IPAddress]
     private var captured: [(socket: RepairedSocket, unread: [UInt8])] = []
@@ -17,13 +17,14 @@ package struct ExportedConnections {
         images.append(image)
     }
 
-    /// Not only closed: the guard may have a descriptor of them for another moment.
+    /// Disconnects the sockets silently. Closing them would not be enough, because the guard may briefly still hold
+    /// duplicates.
     func abandon() {
         for (socket, _) in captured { socket.abandon() }
     }
 
-    /// The connections go on here. Those with bytes that were not used yet are reset: the other node has these bytes, too, and
-    /// would use them again if this one died before it heard that it must not.
+    /// Resumes the connections on this node after a cancelled move. Those with unprocessed bytes are reset: the other
+    /// node has these bytes too, and would process them again if this node died before the withdrawal arrived.
     package func takeBack() -> [ArrivingConnection] {
         captured.compactMap { socket, unread in
             guard let descriptor = try? socket.resume() else { return nil }

@@ -1,22 +1,21 @@
 import CLinux
 import Posix
 
-/// Keeps the TCP segments that arrive for addresses which this machine gives up, until a neighbour announces that it has
-/// them, and then passes them on to it. A lost SYN would cost its client a second, a lost request a fifth of one.
+/// Buffers the TCP segments that arrive for addresses that this machine is releasing, and forwards them once a
+/// neighbour announces the address. A lost SYN would cost its client a second, and a lost request 200 ms.
 ///
-/// A pure core: packets in, packets out.
+/// This is a pure state machine that does no I/O.
 package struct HeldArrivals: Sendable {
     package typealias Hardware = [UInt8]
 
-    /// Which segments are kept.
     package enum Scope: Sendable {
-        /// Those that ask for a new connection.
+        /// Only SYNs are buffered.
         case newConnections
-        /// All, because the next holder goes on with the open connections.
+        /// All segments are buffered, because the next holder resumes the open connections.
         case everything
     }
 
-    /// A packet as it lies on the link behind the link's own header.
+    /// An IP packet without its link-layer header.
     package struct Packet: Equatable, Sendable {
         package var bytes: [UInt8]
         package var version: IPVersion
@@ -36,7 +35,7 @@ package struct HeldArrivals: Sendable {
         package var target: Hardware
     }
 
-    /// What is kept, packets and their bytes; later ones are dropped.
+    /// The capacity of the relay buffer. Packets that exceed it are dropped.
     package enum Limit {
         package static let packets = 4096
         package static let bytes = 8 << 20
@@ -48,27 +47,25 @@ package struct HeldArrivals: Sendable {
         var asksForConnection: Bool
     }
 
-    /// Whose arrivals are kept.
     package var addresses: Set<IPAddress> = []
     package var scope = Scope.newConnections
-    /// Segments of open connections are kept until the next holder has made these.
+    /// Whether segments of established connections stay buffered because the next holder has not restored the
+    /// connections yet.
     package var awaitsConnections = false
     private let own: Hardware
     private let packetBytes: Int
     private var held: [Held] = []
     private var heldBytes = 0
-    /// Who has announced which address.
+    /// The MAC address of the machine that announced each address.
     private var nextHolders: [IPAddress: Hardware] = [:]
 
-    /// - Parameters:
-    ///   - own: Announcements from this hardware address are this machine's.
-    ///   - packetBytes: The longest packet that the link takes (its MTU).
+    /// Creates an empty buffer. Announcements from `localMAC` are this machine's own and are ignored.
     package init(own: Hardware, packetBytes: Int) {
         self.own = own
         self.packetBytes = packetBytes
     }
 
-    /// Takes a packet; what is to be sent now. `sender` is the hardware address that it came from.
+    /// Handles a packet from the MAC address `sender`, and returns the packets to forward now.
     package mutating func take(_ bytes: [UInt8], protocolNumber: Int32, from sender: Hardware) -> [Forward] {
         switch protocolNumber {
         case ETH_P_IP: return takeSegment(Packet(bytes, .four))
@@ -103,14 +100,14 @@ package struct HeldArrivals: Sendable {
         return passOn { $0.address == address }
     }
 
-    /// The next holder has made the open connections.
+    /// Records that the next holder has restored the open connections, and returns the packets to forward now.
     package mutating func connectionsAreThere() -> [Forward] {
         awaitsConnections = false
         return passOn { _ in true }
     }
 
-    /// This machine keeps `addresses`: what asked them for a connection, with checksums. The rest that is kept for them is
-    /// dropped, and comes again.
+    /// Returns the buffered SYNs, with valid checksums, for addresses that this machine keeps after all. Their other
+    /// packets are dropped, and the clients retransmit them.
     package mutating func letIn(_ addresses: Set<IPAddress>) -> [Packet] {
         let returning = held.filter { addresses.contains($0.address) }
         held.removeAll { addresses.contains($0.address) }
@@ -119,7 +116,7 @@ package struct HeldArrivals: Sendable {
         return returning.filter(\.asksForConnection).flatMap { pieces($0.packet) }
     }
 
-    /// What is due of that which is kept, as far as its next holder is known.
+    /// Removes and returns the selected packets that may be forwarded now and whose next holder is known.
     private mutating func passOn(_ isMeant: @escaping (Held) -> Bool) -> [Forward] {
         let isDue = { [nextHolders, awaitsConnections] (held: Held) in
             isMeant(held) && nextHolders[held.address] != nil && (held.asksForConnection || !awaitsConnections)

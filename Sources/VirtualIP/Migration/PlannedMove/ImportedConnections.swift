@@ -2,20 +2,21 @@ import Glibc
 import Posix
 import Raft
 
-/// Connections that other nodes hand over, made anew and ready to go on once this node holds their addresses.
+/// The connections that other nodes have offered, restored with TCP_REPAIR and waiting until this node holds their
+/// addresses.
 package struct ImportedConnections {
     private struct Move {
         var number: UInt64
         var node: NodeID
         var offeredAt: Instant
         var count = 0
-        /// By the address at which clients reached the other node.
+        /// The restored sockets, keyed by their local virtual address.
         var waiting: [IPAddress: [RepairedSocket]] = [:]
     }
 
-    /// Until the addresses of connections that are ready have come.
+    /// How long restored connections wait for their address before they are dropped.
     private static let patience = Nanoseconds.seconds(3)
-    /// What another node said of itself before the offer came may be as old as that.
+    /// A node's report that arrives within this time after an offer may describe the state before the offer.
     private static let delay = Nanoseconds.milliseconds(100)
     private static let connectionLimit = 200_000
     private static let moveLimit = 64
@@ -24,11 +25,10 @@ package struct ImportedConnections {
 
     package init() {}
 
-    /// No connection waits for its address.
     package var isEmpty: Bool { moves.allSatisfy(\.waiting.isEmpty) }
 
-    /// Makes connections of a move anew. Whoever offers those to an address still had it, so none goes on that was offered
-    /// before.
+    /// Restores the connections of a move. Earlier offers for the same addresses are discarded, because the sender of
+    /// the new offer still held those addresses.
     package mutating func add(
         _ images: [TCPConnectionImage], to addresses: Set<IPAddress>, of number: UInt64, by node: NodeID,
         at now: Instant
@@ -50,17 +50,16 @@ package struct ImportedConnections {
         return moves.count - 1
     }
 
-    /// How many connections of a move could be made.
+    /// Returns how many connections of a move were restored.
     package func count(of number: UInt64, by node: NodeID) -> Int {
         moves.first { $0.number == number && $0.node == node }?.count ?? 0
     }
 
-    /// They go on at `node`.
+    /// Discards the connections of a move, because they stay on `node`.
     mutating func drop(_ number: UInt64, by node: NodeID) {
         moves.removeAll { $0.number == number && $0.node == node }
     }
 
-    /// Takes out those whose addresses are here.
     package mutating func take(to held: Set<IPAddress>) -> [RepairedSocket] {
         var arrived: [RepairedSocket] = []
         for index in moves.indices {
@@ -71,9 +70,11 @@ package struct ImportedConnections {
         return arrived
     }
 
-    /// Drops those whose addresses did not come, or went elsewhere.
-    /// - Parameter isElsewhere: whether a node other than this one, which offered them, has had an address since.
-    /// - Returns: those connections.
+    /// Drops the connections whose addresses did not arrive in time or went to another node.
+    ///
+    /// - Parameter isHeldElsewhere: Returns whether any peer except the offering one has held the address since the
+    ///   given time.
+    /// - Returns: The dropped flows.
     package mutating func expire(
         at now: Instant, _ isElsewhere: (IPAddress, _ but: NodeID, _ since: Instant) -> Bool
     ) -> [ConnectionRecord.Flow] {
@@ -91,7 +92,7 @@ package struct ImportedConnections {
 }
 
 extension RepairedSocket {
-    /// Those of the connections that can be made here.
+    /// Restores the connections with TCP_REPAIR and skips those that fail.
     static func restored(_ images: some Sequence<TCPConnectionImage>) -> [RepairedSocket] {
         images.compactMap { image in
             do throws(SystemError) { return try restored(image) } catch {
@@ -101,7 +102,7 @@ extension RepairedSocket {
         }
     }
 
-    /// Also where an earlier connection between the same ends, or an earlier state of this one, has left something here.
+    /// Restores a connection with TCP_REPAIR. If a stale socket occupies its 4-tuple, destroys that socket and retries.
     static func restored(_ image: TCPConnectionImage) throws(SystemError) -> RepairedSocket {
         do throws(SystemError) { return try RepairedSocket(restoring: image) } catch {
             guard error.code == EADDRNOTAVAIL else { throw error }

@@ -2,13 +2,13 @@ import CLinux
 import Glibc
 import Posix
 
-/// Gives packets for addresses of this machine to its own IP, as if they had just arrived (raw(7)): they come from the
-/// loopback interface, behind what drops on the real one. No call blocks.
+/// Injects packets for local addresses into this machine's IP stack through raw sockets (raw(7)). They arrive on the
+/// loopback interface, and so bypass the gate on the real one. No call blocks.
 struct LocalDelivery: ~Copyable, Sendable {
-    /// Negative where the kernel does not give one.
+    /// The raw sockets. A descriptor is negative if its socket could not be opened.
     private let four, six: Int32
 
-    /// Needs CAP_NET_RAW; without it nothing is delivered.
+    /// Opens the raw sockets. Without CAP_NET_RAW that fails silently, and nothing is delivered.
     init() {
         four = Self.open(AF_INET)
         six = Self.open(AF_INET6)
@@ -23,7 +23,7 @@ struct LocalDelivery: ~Copyable, Sendable {
         return socket(family, type, Int32(IPPROTO_RAW))
     }
 
-    /// What can not be delivered is lost, like anything on a network.
+    /// Injects a packet on a best-effort basis, ignoring errors.
     borrowing func deliver(_ packet: HeldArrivals.Packet) {
         guard let target = TCPPacket(packet)?.destination else { return }
         let raw =

@@ -1,17 +1,17 @@
 import Posix
 
-/// What two nodes tell each other so that open connections of clients can move from one to the other.
+/// A message between two nodes that migrates open client connections from one to the other.
 package enum MigrationNote: Equatable, Sendable {
     case offer(MigrationOffer)
-    /// Answers the last offer: so many connections go on here once this node holds their addresses.
+    /// Acknowledges the last offer of a move. The sender will resume `count` connections once it holds their addresses.
     case taken(move: UInt64, count: Int)
-    /// The connections of the move go on at the sender.
+    /// Cancels a move, whose connections stay with the sender.
     case withdrawn(move: UInt64)
-    /// What the sender's death would leave behind: `ConnectionRecords` in their binary form, which is for another thread to
-    /// read than that which gets the note.
+    /// An encoded `ConnectionRecordBatch` for rebuilding the sender's connections if its machine dies. It stays encoded
+    /// so that the receiving thread can leave the decoding to another.
     case shared([UInt8])
-    /// The same of connections that the sender drops, as another node has their addresses. Whoever has them goes on with
-    /// these, or tells their clients that they have ended.
+    /// An encoded `ConnectionRecordBatch` of the connections that the sender drops because another node holds their
+    /// addresses. That holder either continues them or resets their clients.
     case abandoned([UInt8])
 
     private static let recordsLimit = 512 << 10

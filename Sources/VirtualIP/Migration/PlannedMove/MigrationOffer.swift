@@ -1,24 +1,22 @@
 import Posix
 
-/// Connections of one move that a node hands over to the next holder of their addresses, or a part of them.
+/// One batch of the connections that a node hands to the next holder of their addresses in a planned move.
 package struct MigrationOffer: Equatable, Sendable {
-    /// The connections of one offer; one alone may have more bytes.
+    /// The maximum encoded size of the connections in one offer. An offer with a single connection may exceed it.
     package static let bytes = 128 << 10
-    /// Connections of one offer.
     private static let limit = 4096
 
     package var move: UInt64
-    /// All that the move takes along.
+    /// All virtual addresses that are part of the move.
     package var addresses: [IPAddress]
     package var images: [TCPConnectionImage]
-    /// Connections with which nobody goes on, as something is still under way on them, or as they ended before and it may
-    /// have been told in vain: their clients are to learn of it. Those of the last offer are all.
+    /// The connections that do not move and whose clients the next holder must reset: they are still busy, or were
+    /// closed and the RST may have been lost. Only the last offer of a move lists them.
     package var left: [ConnectionRecord] = []
-    /// No more follow.
     package var isLast: Bool
 
-    /// The offers of all `images`, at least one. Beyond `ConnectionRecords.limit` of those that are left, clients learn of
-    /// the end only when they send something. A client that went on from the same port is not to be told.
+    /// Splits `images` into one or more offers. At most `ConnectionRecordBatch.maxRecords` clients are reset actively;
+    /// the rest notice only when they send something. A client that has reconnected from the same port is not reset.
     package static func all(
         move: UInt64, of addresses: [IPAddress], _ images: [TCPConnectionImage], left: [ConnectionRecord.Flow] = []
     ) -> [MigrationOffer] {

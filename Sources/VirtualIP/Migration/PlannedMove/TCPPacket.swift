@@ -1,9 +1,9 @@
 import Posix
 
-/// An IP packet with one whole TCP segment directly behind its header.
+/// An unfragmented IP packet whose TCP segment directly follows the IP header.
 ///
-/// As it is seen on a machine it may be longer than any link takes, because the kernel sends and receives several
-/// segments as one, and without checksums, if it never was on a wire between virtual machines.
+/// A captured packet may exceed the MTU, because the kernel coalesces segments (GSO, GRO). It may also lack valid
+/// checksums if it only travelled between virtual machines.
 struct TCPPacket {
     private enum Flag {
         static let fin: UInt8 = 0x01
@@ -13,20 +13,19 @@ struct TCPPacket {
     }
 
     private static let tcp: UInt8 = 6
-    /// Beneath this a link takes no IP at all (RFC 8200, section 5).
+    /// The smallest MTU that IPv6 allows (RFC 8200, section 5).
     private static let shortestLimit = 1280
 
     let destination: IPAddress
-    /// Without the padding of the link.
+    /// The packet without any link-layer padding.
     private let bytes: ArraySlice<UInt8>
     private let version: HeldArrivals.IPVersion
-    /// Both addresses.
+    /// The byte range of the source and destination addresses in the IP header.
     private let addresses: Range<Int>
-    /// Where the TCP header begins, and where the payload does.
     private let segment: Int
     private let payload: Int
 
-    /// Nil for what is anything else.
+    /// Returns nil unless the packet is a well-formed, unfragmented TCP packet.
     init?(_ packet: HeldArrivals.Packet) {
         let bytes = packet.bytes
         func number(_ place: Int) -> Int { Int(bytes[place]) << 8 | Int(bytes[place + 1]) }
@@ -58,7 +57,7 @@ struct TCPPacket {
 
     var asksForConnection: Bool { bytes[segment + 13] & (Flag.syn | Flag.acknowledgement) == Flag.syn }
 
-    /// The same as packets of at most `limit` bytes each, with checksums.
+    /// Splits the packet into packets of at most `mtu` bytes each, with valid checksums.
     func pieces(ofAtMost limit: Int) -> [[UInt8]] {
         let room = max(limit, Self.shortestLimit) - payload
         if bytes.count - payload <= room { return [piece(payload..<bytes.count)] }
@@ -78,8 +77,8 @@ struct TCPPacket {
         return piece
     }
 
-    /// Makes a head that says what one piece of several is. The first and the last keep what the whole one says at its
-    /// beginning and its end.
+    /// Adjusts the sequence number, length and IPv4 checksum for the part of the payload in `range`. Only the last
+    /// packet keeps the FIN and PSH flags.
     private func adapt(_ piece: inout [UInt8], to range: Range<Int>) {
         let sequence = bytes[segment + 4..<segment + 8].reduce(0 as UInt32) { $0 << 8 | UInt32($1) }
         let own = sequence &+ UInt32(range.lowerBound - payload)

@@ -3,9 +3,10 @@ import Posix
 import Raft
 import VirtualIP
 
-/// How this node keeps virtual addresses, and hears that others gave them up.
+/// Creates the components that hold this node's virtual addresses and receive release notices from other nodes.
 enum AddressKeeping {
-    /// `onChange` is called from another thread when a turn of the keeper is due, `noteTroubles` from any thread.
+    /// Creates the address controller for the configured provider. `onChange` is called from another thread when the
+    /// controller needs a turn. `reportProblems` may be called from any thread.
     static func keeper(
         _ configuration: NodeConfiguration, _ workers: WorkerPool, _ custody: Custody?, inheriting passed: PassedGuard?,
         onChange: @escaping @Sendable () -> Void, noteTroubles: @escaping @Sendable ([AddressTrouble]) -> Void
@@ -33,7 +34,8 @@ enum AddressKeeping {
         }
     }
 
-    /// With a guard, or without one where none can run. What a guard can not do, this process can not do either.
+    /// Creates the controller for the netlink provider. It uses a guard process, and falls back to managing addresses
+    /// in this process if no guard can run. An error that the guard would also hit is thrown by the fallback.
     private static func onInterface(
         _ interface: String, _ custody: Custody?, inheriting passed: PassedGuard?,
         _ onChange: @escaping @Sendable () -> Void, _ noteTroubles: @escaping @Sendable ([AddressTrouble]) -> Void
@@ -58,7 +60,8 @@ enum AddressKeeping {
         }
     }
 
-    /// Nil, and said, where the port is taken: others' releases are then waited for.
+    /// Opens the socket for release notices from other nodes' guards. Logs a warning and returns nil if the port is in
+    /// use; a failover then has to wait for the old lease to expire.
     static func listener(
         on address: SocketAddress, inheriting passed: Int32?, _ view: SharedClusterView,
         _ raft: RaftNode<ClusterHost>, _ migration: ConnectionMigration?

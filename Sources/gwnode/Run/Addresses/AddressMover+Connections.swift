@@ -3,23 +3,27 @@ import Posix
 import Raft
 import VirtualIP
 
-/// A move on which the open connections of clients go along.
+/// A planned move that migrates open client connections together with the virtual addresses.
 ///
-/// 1. Requests that are under way may finish, for `timeout`; clients notice nothing yet.
-/// 2. New connections are held back, and the workers let go of each connection that is between two requests.
-/// 3. Nothing arrives for the addresses any more: what this kernel acknowledged from here on would be lost.
-/// 4. The connections are taken out of the kernel and made anew at the next holder, which does not use them yet.
-/// 5. Leadership is handed over, or this node gives the addresses up to whom they are lent or belong. The next holder claims
-///    the addresses and goes on with the connections.
+/// 1. In-flight requests get `timeout` to finish. Clients notice nothing yet.
+/// 2. New connections are held back, and the workers release each connection that is between two requests.
+/// 3. All packets for the addresses are dropped, because anything this kernel acknowledged from now on would be lost.
+/// 4. The connections are exported from the kernel and recreated on the next holder, which does not use them yet.
+/// 5. Leadership is handed over, or the addresses are released to their borrower or lender. The next holder claims the
+/// addresses and resumes the connections.
 ///
-/// Before the fifth step everything can be taken back. After it nothing is: two nodes must never go on with one connection,
-/// so what went wrong then ends in a reset by the kernel of the next holder. This kernel forgets the connections then, and
-/// where addresses may be back within milliseconds even before they leave: it could not have them again otherwise.
+/// The move can be rolled back until step 5, but not afterwards, because two nodes must never serve the same
+/// connection. A later failure ends in a reset by the next holder's kernel. After step 5 this kernel discards the
+/// connections. If the addresses may return within milliseconds, it discards them before the addresses leave, because
+/// it could not import them again otherwise.
 extension AddressMover {
-    /// False when nothing was begun, or all was taken back, and the move has to be made without the connections.
+    /// Moves `addresses` to `nextHolder` together with their open connections.
+    ///
     /// - Parameters:
-    ///   - giveUp: the fifth step, or the decision for it.
-    ///   - leave: what is left of it once this kernel has forgotten the connections.
+    ///   - commit: Performs the handover of the addresses, or makes the decision for it.
+    ///   - finish: Performs the rest of the handover after this kernel has discarded the connections.
+    /// - Returns: False if the migration did not start or was rolled back before the handover. The caller must then
+    ///   move the addresses without the connections.
     func movesConnections(
         _ addresses: Set<IPAddress>, to nextHolder: NodeID?, _ giveUp: (NodeID) -> HandoverOutcome,
         leave: () -> Void = {}
@@ -56,15 +60,17 @@ extension AddressMover {
         return true
     }
 
-    /// Waits for the connections on which something is still under way. False when it is for too long.
+    /// Waits until the workers have released all connections and clients have acknowledged all data. Returns false on
+    /// timeout.
     private func gather(_ departing: DepartingConnections) -> Bool {
         hasConnections(departing.addresses, until: .now() + Self.holdLimit) { open in
             departing.count >= open && departing.descriptors.allSatisfy(Socket.isAllAcknowledged)
         }
     }
 
-    /// Those with which the next holder can not go on. Their clients may wait for an answer, and would never learn that none
-    /// comes: whatever this machine says then does not leave it, and the next holder would not know of them.
+    /// Returns the connections that were not exported and cannot continue on the next holder. The next holder must
+    /// reset them: no packet leaves this machine any more, so their clients would otherwise wait for a response
+    /// forever.
     private func connections(to addresses: Set<IPAddress>, beside exported: ExportedConnections) -> [ConnectionRecord
         .Flow]
     {
@@ -83,7 +89,8 @@ extension AddressMover {
     private func takeBack(_ exported: ExportedConnections, _ addresses: Set<IPAddress>) {
         keepBack(.newConnections, for: addresses)
         workers.endDeparture()
-        // This process may have been stopped for so long that the addresses, and the connections with them, are elsewhere.
+        // This process may have been stopped for so long that the addresses and their connections have moved to another
+        // node.
         if addresses.isSubset(of: view.current?.heldAddresses ?? []) { workers.takeIn(exported.takeBack()) }
     }
 

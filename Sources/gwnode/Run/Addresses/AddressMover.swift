@@ -5,22 +5,23 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// Moves virtual addresses to another node so that no client notices: all of a leader's with leadership, or, where they are
-/// spread, those that it lends and those that a borrower gives back.
+/// Moves virtual addresses to another node without failing a request. A leader's addresses move with leadership. With
+/// spread addresses, it also moves those that the leader lends and those that a borrower returns.
 ///
-/// Connections of clients go along (`movesConnections`) where the kernel can do that. Otherwise:
-/// 1. Clients are told with their next answer that the connection ends, and requests may finish, for `timeout`.
-/// 2. New connections are held back, idle ones end, and what is still under way has `holdLimit` to finish.
-/// 3. Leadership is handed over, or the loan begins or ends: the addresses leave this machine, the other node claims them, and gets the held
-///    connections (`ArrivalRelay`).
+/// Client connections are migrated (`migrateConnections`) if the kernel supports that. Otherwise:
+/// 1. The next response on each connection announces the close, and in-flight requests get `timeout` to finish.
+/// 2. New connections are held back, idle ones are closed, and remaining requests get `maxHoldTime` to finish.
+/// 3. Leadership is handed over, or the loan starts or ends. The other node claims the addresses and receives the held
+/// connections (`ArrivalRelay`).
 ///
-/// Without the kernel gate nothing can be held back, and the second step is left out.
+/// Without the kernel gate, connections cannot be held back and step 2 is skipped.
 final class AddressMover: Sendable {
-    /// A client whose request for a connection is lost asks again after a second; held ones are let go well before.
+    /// The longest time for which new connections are held back. It is well below the one second after which a client
+    /// retransmits its SYN.
     static let holdLimit = Nanoseconds.milliseconds(500)
-    /// Until the guard has carried out the order to hold.
+    /// The time to wait for the guard to execute an order to hold back packets.
     private static let orderLimit = Nanoseconds.milliseconds(100)
-    /// Until a handover has succeeded or was given up.
+    /// The time to wait for a handover to succeed or be abandoned.
     private static let handoverLimit = Nanoseconds.seconds(1)
     private static let pauseMilliseconds: Int32 = 1
 
@@ -28,7 +29,7 @@ final class AddressMover: Sendable {
     let workers: WorkerPool
     let view: SharedClusterView
     let timeout: Nanoseconds
-    /// Nil where connections can not go along.
+    /// Exports connections to the next holder. Nil if connection migration is disabled or unsupported.
     let exporter: ConnectionExporter?
     private let isMoving = Atomic(false)
     let departures = AddressDepartures()
@@ -44,8 +45,9 @@ final class AddressMover: Sendable {
         self.exporter = exporter
     }
 
-    /// Hands leadership to `target`, or to the voter that is closest behind, on a thread of its own. `done` is called
-    /// when that has succeeded or not. Returns at once; a second move beside a first one is not begun.
+    /// Starts handing leadership to `target`, or to the most up-to-date voter, on a new thread, and returns
+    /// immediately. `done` is called when the handover has succeeded or failed. No handover starts while another move
+    /// is in progress.
     func handOver(to target: NodeID?, done: @escaping @Sendable () -> Void = {}) {
         guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else {
             Log.info("members: a leadership transfer is already in progress")
@@ -71,8 +73,8 @@ final class AddressMover: Sendable {
         isMoving.store(false, ordering: .releasing)
     }
 
-    /// For a node that stops: hands leadership over if it leads, else what it was lent, and returns when that has
-    /// succeeded or not.
+    /// Prepares the node for shutdown: a leader hands over leadership, and a follower returns its borrowed addresses.
+    /// Blocks until the move has succeeded or failed.
     func leave() {
         let deadline = Instant.now() + timeout + Self.holdLimit + Self.handoverLimit
         let isFree = wait(until: deadline) { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
@@ -80,7 +82,8 @@ final class AddressMover: Sendable {
         isFollower ? giveBack() : move(to: nil)
     }
 
-    /// Returns when another node has what this one was lent.
+    /// Returns the addresses that this node has borrowed, and blocks until another node holds them or the wait times
+    /// out.
     private func giveBack() {
         let addresses = Set(view.current?.heldAddresses ?? [])
         guard !addresses.isEmpty, isFollower else { return }
@@ -101,8 +104,8 @@ final class AddressMover: Sendable {
         leave()
     }
 
-    /// Has the clients of those addresses go ahead or leave that `departures` asks for, on a thread of its own; the addresses
-    /// then wait to be taken.
+    /// Starts the departure that `departures` requests, on a new thread. The clients of its addresses are migrated or
+    /// drained, and the addresses are then ready to be released.
     func clearDepartures() {
         guard let departure = departures.begin() else { return }
         guard !isMoving.exchange(true, ordering: .acquiringAndReleasing) else { return departures.end() }
@@ -137,7 +140,7 @@ final class AddressMover: Sendable {
         _ = wait(until: .now() + Self.handoverLimit) { departures.haveLeft }
     }
 
-    /// Keeps moves from beginning; false when there is one.
+    /// Prevents moves from starting. Returns false if a move is already in progress.
     func reserve() -> Bool { !isMoving.exchange(true, ordering: .acquiringAndReleasing) }
 
     func letGo() { isMoving.store(false, ordering: .releasing) }
@@ -151,7 +154,8 @@ final class AddressMover: Sendable {
         transfer(to: target)
     }
 
-    /// Whether leadership was handed over, or can not be.
+    /// Asks Raft to transfer leadership, and waits until this node is a follower, the transfer is refused, or the wait
+    /// times out.
     @discardableResult
     func transfer(to target: NodeID?) -> HandoverOutcome {
         let outcome = Mutex<HandoverOutcome?>(nil)
@@ -165,7 +169,8 @@ final class AddressMover: Sendable {
 
     private var isFollower: Bool { view.current?.raft.role != .leader }
 
-    /// The first two steps; returns when clients have left, or the time for it is over.
+    /// Drains the clients of `addresses` before a move without connection migration. Returns when all connections have
+    /// closed or the timeouts have expired.
     private func prepare(_ addresses: Set<IPAddress>) {
         workers.retire(addresses, endsIdle: false)
         let isFree = hasNoConnections(addresses, until: .now() + timeout)
@@ -179,7 +184,7 @@ final class AddressMover: Sendable {
         Log.warning("vip: some requests did not finish within \(timeout); the move closes their connections")
     }
 
-    /// Whether that was done in time.
+    /// Sets which packets for `addresses` are held back. Returns whether the setting took effect in time.
     @discardableResult
     func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) -> Bool {
         raft.perform { $0.keepBack(hold, for: addresses) }
@@ -190,7 +195,8 @@ final class AddressMover: Sendable {
         hasConnections(addresses, until: deadline) { $0 == 0 }
     }
 
-    /// Waits until `condition` is true of the number of connections that the kernel knows. False when it did not become so.
+    /// Waits until `condition` holds for the number of connections to `addresses` in the kernel. Returns false on
+    /// timeout or error.
     func hasConnections(_ addresses: Set<IPAddress>, until deadline: Instant, _ condition: (Int) -> Bool) -> Bool {
         do throws(SystemError) {
             let census = try ConnectionCensus()
@@ -216,6 +222,6 @@ final class AddressMover: Sendable {
 
 enum HandoverOutcome {
     case begun
-    /// Nothing has changed.
+    /// The handover was refused, and nothing has changed.
     case refused
 }

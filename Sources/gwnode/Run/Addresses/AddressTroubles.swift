@@ -3,13 +3,14 @@ import Posix
 import Synchronization
 import VirtualIP
 
-/// What is wrong with virtual addresses here, from whoever keeps them to `status`, and for the choice of who holds them.
+/// Publishes this node's problems with virtual addresses, both for `gwnode status` and for the choice of the holder.
 final class AddressTroubles: Sendable {
     private static let subject = "virtual address "
 
     private let node: String
     private let supplement: OwnSupplement
-    /// What this node could not hold when it was to last. Another one may be able to, so that is remembered.
+    /// The addresses that this node failed to claim on its last attempt. They are remembered because another node may
+    /// be able to hold them.
     private let refused = Mutex<Set<IPAddress>>([])
 
     init(node: String, _ supplement: OwnSupplement) {
@@ -17,7 +18,7 @@ final class AddressTroubles: Sendable {
         self.supplement = supplement
     }
 
-    /// Takes all that there are now; from any thread.
+    /// Replaces the reported problems with the complete current list. May be called from any thread.
     func note(_ troubles: [AddressTrouble]) {
         refused.withLock { $0.formUnion(troubles.refused) }
         let problems = troubles.map(describe)
@@ -25,7 +26,7 @@ final class AddressTroubles: Sendable {
         publish()
     }
 
-    /// Forgets what is over.
+    /// Clears the failed claims of addresses that this node now holds or that are no longer configured.
     func update(held: [IPAddress], configured: [IPAddress]) {
         let hasChanged = refused.withLock { refused in
             let before = refused

@@ -3,15 +3,17 @@ import Posix
 import Raft
 import VirtualIP
 
-/// How connections of clients go on without this process: as far as the node file wants it and this machine can.
+/// Sets up the features that let client connections outlive this process, as far as the node file enables them and the
+/// kernel supports them.
 struct Continuity {
-    /// The one whose addresses take their connections along when they move; nil where connections end.
+    /// The network interface whose connections migrate with its virtual addresses. Nil if connections close when
+    /// addresses move.
     private let interface: String?
-    /// Keeps connections for the time after this process is killed.
+    /// Stores the descriptors of idle connections in the guard, so that they survive if this process is killed.
     let custody: Custody?
-    /// Keeps the kernel from resetting connections that are rebuilt here.
+    /// Stops the kernel from resetting connections while they are being rebuilt on this node.
     private let mute: ResetMute?
-    /// Tells other nodes of connections, for the time after this machine died.
+    /// Shares connection records with other nodes, so that they can rebuild the connections if this machine dies.
     let sharing: ConnectionSharing?
 
     init(_ configuration: NodeConfiguration) throws(StartFailure) {
@@ -42,7 +44,7 @@ struct Continuity {
         }
     }
 
-    /// Nil where connections can not go along when addresses move.
+    /// Creates the connection migration service. Returns nil if migration is disabled or unsupported.
     func migration(
         _ raft: RaftNode<ClusterHost>, _ workers: WorkerPool, _ view: SharedClusterView
     ) throws(StartFailure) -> ConnectionMigration? {

@@ -3,7 +3,7 @@ import Posix
 import Raft
 import VirtualIP
 
-/// Sees to it that the virtual addresses are where clients are served best. Confined to the control thread.
+/// Moves the virtual addresses to the node that can serve clients best. Confined to the control thread.
 final class FitnessKeeper {
     private static let interval = Nanoseconds.milliseconds(500)
     private static let subject = "reach of upstream "
@@ -11,17 +11,18 @@ final class FitnessKeeper {
     private let node: NodeConfiguration
     private let view: SharedClusterView
     private let serving: Serving
-    /// Runs on the consensus thread.
+    /// Passes the set of unfit nodes to the consensus thread, which then avoids them as leaders and borrowers.
     private let avoid: (Set<NodeID>) -> Void
     private let mover: AddressMover
     private let troubles: AddressTroubles
     let succession: SuccessionController
     private var judge = FitnessJudge()
-    /// This one compares with witnesses too: they cannot take over, but they show that an upstream can be reached.
+    /// The evaluator used for problem reports. Its comparison includes witnesses: they cannot take over, but they show
+    /// that an upstream is reachable.
     private var reportingJudge = FitnessJudge()
     private var avoided: Set<NodeID> = []
     private var nextLook = Instant.zero
-    /// As of the last change that was applied.
+    /// The upstreams that each node can reach, cached for the last applied log index.
     private var reach = (applied: LogIndex.zero, nodes: UpstreamReach([:]))
 
     init(
@@ -37,7 +38,7 @@ final class FitnessKeeper {
         self.avoid = avoid
     }
 
-    /// To be called after every event and from time to time.
+    /// Re-evaluates the nodes' fitness. Call after every event and periodically.
     func update() {
         let now = Instant.now()
         guard let view = view.current else { return }
@@ -68,7 +69,7 @@ final class FitnessKeeper {
             "vip: moving the virtual addresses to \(fitness.name(nextHolder)), which can serve clients better: "
                 + "here, \(shortcomings)",
             [.event("addresses-handed-over"), .node(nextHolder.number), .reason("\(shortcomings)")])
-        // A move that fails is made again after a moment.
+        // If the handover fails, it is retried after this delay.
         nextLook = now + FitnessJudge.patience
         mover.handOver(to: nextHolder)
     }
@@ -92,8 +93,8 @@ final class FitnessKeeper {
             command: "gwnode members remove \(node.node.name)")
     }
 
-    /// The cluster calls a backend healthy that most nodes reach, so this node has to say what it does not. Not at once: its
-    /// checks may be the first that notice.
+    /// Reports the upstreams that only this node cannot reach, which the cluster's majority verdict would hide. The
+    /// report is delayed because this node's health checks may just be the first to notice an outage.
     private func noteLostUpstreams(_ view: ClusterView) {
         let own = node.node
         let isLasting = reportingJudge.unfit.contains(own.id)

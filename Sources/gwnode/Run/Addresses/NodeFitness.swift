@@ -3,17 +3,18 @@ import Posix
 import Raft
 import VirtualIP
 
-/// How well each node serves clients, as this one knows it. Released programs say nothing of it, and are left out.
+/// This node's view of how well each node can serve clients. Nodes of the first release do not report their fitness and
+/// are left out.
 struct NodeFitness {
     private(set) var nodes: [NodeID: Shortcomings] = [:]
-    /// The voters that are not drained and have checked the backends.
+    /// The voters that are not drained and have health-checked the backends.
     private(set) var voters: Set<NodeID> = []
-    /// Those that could lead.
+    /// The voters that are eligible to become the leader.
     var candidates: Set<NodeID> { voters.subtracting(eligibility.ineligible) }
     private let eligibility: LeaderEligibility
     private let directory: MemberDirectory
 
-    /// `reach` is that of the state in `view`.
+    /// Collects the nodes' fitness. `reach` must have been computed from the state in `view`.
     init(of view: ClusterView, _ reach: UpstreamReach, _ node: NodeConfiguration, _ serving: Serving, at now: Instant) {
         directory = MemberDirectory(of: view, node)
         let own = serving.supplement.current
@@ -34,8 +35,9 @@ struct NodeFitness {
         }
     }
 
-    /// Why `target` should not get leadership, and the virtual addresses with it: `leader` serves clients better. Whether it
-    /// can hold an address now that it could not hold once is found out by trying.
+    /// Returns why leadership and the virtual addresses should not move to `target`, or nil if they may. The target is
+    /// refused if it is ineligible or serves clients worse than `leader`. Earlier failures to claim an address are
+    /// ignored, because only a new attempt shows whether they persist.
     func objection(toLeader target: NodeID?, after leader: NodeID?) -> String? {
         guard let target else {
             let others = directory.members.filter { $0.standing == .voter && $0.id != leader }.map(\.id)

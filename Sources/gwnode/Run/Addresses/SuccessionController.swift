@@ -2,9 +2,10 @@ import Gateway
 import Posix
 import Raft
 
-/// Takes leadership away from witnesses and outdated nodes, as `LeaderEligibility` decides. Confined to the control thread.
+/// Moves leadership away from witnesses and outdated nodes, as `LeaderEligibility` decides. Confined to the control
+/// thread.
 final class SuccessionController {
-    /// A transfer that failed is repeated after this time, or at once in a new term.
+    /// A failed leadership transfer is retried after this interval, or immediately in a new term.
     private static let retryInterval = Nanoseconds.seconds(2)
 
     private let node: NodeConfiguration
@@ -26,7 +27,8 @@ final class SuccessionController {
         if let lastAttempt, lastAttempt.term == view.raft.term, now - lastAttempt.at < Self.retryInterval { return }
         let reachable = Set(view.reachable(at: now))
         if let successor = current.successor(ofWitness: view.raft, view.state, reachable: reachable) {
-            // Before the previous lease is over, Raft would step down without telling the successor to campaign.
+            // Until the previous leader's lease has expired, Raft would step down without telling the successor to
+            // campaign.
             guard let lease = view.raft.lease, now >= lease.claimableFrom else { return }
             lastAttempt = (view.raft.term, now)
             Log.info("members: this node cannot hold virtual addresses; asking node \(successor) to lead")

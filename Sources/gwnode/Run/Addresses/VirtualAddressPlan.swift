@@ -2,8 +2,8 @@ import Gateway
 import Posix
 import Raft
 
-/// Which of the configured virtual addresses are kept: none by which a member itself is reached, also when an earlier program
-/// has let it into the configuration. Confined to the control thread.
+/// Filters out configured virtual addresses that are also a member's own address, which older versions allowed into the
+/// configuration. Confined to the control thread.
 final class VirtualAddressPlan {
     private static let subject = "address of a node "
 
@@ -25,7 +25,7 @@ final class VirtualAddressPlan {
         self.serve = serve
     }
 
-    /// Takes what the configuration in force has.
+    /// Applies the virtual addresses and listener ports of a new configuration.
     func configure(_ addresses: [IPAddress], ports: [UInt16]) {
         wanted = (addresses, ports)
         let directory = MemberDirectory(of: view.current, node)
@@ -34,7 +34,7 @@ final class VirtualAddressPlan {
         serve(kept, ports)
     }
 
-    /// To be called after every event: members come and go.
+    /// Filters the addresses again if the membership has changed. Call after every event.
     func update() {
         guard let wanted, !wanted.addresses.isEmpty else { return }
         let directory = MemberDirectory(of: view.current, node)

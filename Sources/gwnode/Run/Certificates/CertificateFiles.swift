@@ -1,18 +1,18 @@
 import Posix
 import TLS
 
-/// What was made of files with certificates and keys, for as long as the files stay as they are. Files that have changed and
-/// can not be used leave in force what was made of the former ones.
+/// Caches values loaded from certificate and key files, and reloads them when the files change. If changed files are
+/// unusable, the last good value stays in use.
 ///
-/// A source names its files. What was made of one never stands for another, so that a stricter configuration whose files can
-/// not be used does not leave the laxer one in force.
+/// Each source names its files and has its own entry. One source never falls back to the value of another, so a
+/// stricter configuration with unusable files does not leave a laxer one in effect.
 struct CertificateFiles<Source: Hashable, Made> {
     struct Entry {
-        /// Of the files when they were read last, good or not.
+        /// The fingerprints of the files at the last load, whether or not it succeeded.
         fileprivate var fingerprints: [FileFingerprint]
-        /// Nil while there were no files that could be used.
+        /// The value from the last successful load, or nil if no load has succeeded yet.
         fileprivate(set) var made: Made?
-        /// Why the files can not be used as they are now; nil: they are.
+        /// The error of the last load, or nil if the current files are usable.
         fileprivate(set) var problem: TLSFailure?
     }
 
@@ -24,20 +24,20 @@ struct CertificateFiles<Source: Hashable, Made> {
     private let read: (Source) throws(TLSFailure) -> Made
 
     /// - Parameters:
-    ///   - paths: the files that a source names.
-    ///   - read: reads and checks them.
+    ///   - paths: Returns the paths of the files that a source names.
+    ///   - read: Loads and validates the files of a source.
     init(paths: @escaping (Source) -> [String], read: @escaping (Source) throws(TLSFailure) -> Made) {
         self.paths = paths
         self.read = read
     }
 
-    /// Reads what is new, and forgets what is not wanted.
+    /// Loads the sources that are new, and evicts the entries that are not in `sources`.
     mutating func adopt(_ wanted: Set<Source>) {
         entries = entries.filter { wanted.contains($0.key) }
         for source in wanted where entries[source] == nil { load(source) }
     }
 
-    /// Reads the files that have changed, looking once a second at the most. True when there were some.
+    /// Reloads the files that have changed, checking at most once per second. Returns whether any had changed.
     mutating func refresh() -> Bool {
         guard Instant.now() >= refreshesAt else { return false }
         refreshesAt = .now() + Self.refreshPause
@@ -46,7 +46,7 @@ struct CertificateFiles<Source: Hashable, Made> {
         return !changed.isEmpty
     }
 
-    /// Reads all files anew.
+    /// Reloads all files, whether or not they have changed.
     mutating func reload() {
         for source in entries.keys { load(source) }
     }

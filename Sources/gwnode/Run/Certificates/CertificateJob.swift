@@ -3,23 +3,25 @@ import Posix
 import Raft
 import TLS
 
-/// One certificate that the leader is getting, with the keys for it.
+/// The leader's state for obtaining one certificate from an ACME server, including the account key and the certificate
+/// key.
 struct CertificateJob {
     let wanted: ManagedName
     let number: UInt64
     let term: Term
     var run: ACMERun
-    /// Of the order.
+    /// The URL of the ACME order, or nil until an order exists.
     var address: String?
     let accountSecret: SealedSecret
     private let secret: SealedSecret
     private let key: PrivateKey
     var isAsking = false
     var showsUntil: Instant?
-    /// What the others are told of its failure.
+    /// The change that records this job's failure in the replicated state. It is cached so that retries propose the
+    /// same record.
     var end: CertificateChange.Change?
 
-    /// Goes on with what the cluster knows of the account and the order.
+    /// Creates a job that resumes the ACME account and order from the replicated state, if they exist.
     init(
         _ wanted: ManagedName, number: UInt64, term: Term, _ state: ManagedCertificates, _ sealing: SealingKey,
         challenges: [ACMEChallenge.Kind]
@@ -35,13 +37,13 @@ struct CertificateJob {
         (accountKey, accountSecret) = try Self.key(
             account?.key, sealing, for: ACMEAccount.purpose(wanted.directory))
         (key, secret) = try Self.key(order?.key, sealing, for: ManagedCertificate.purpose(wanted.name))
-        // Without their keys they are nobody's.
+        // A stored account or order can be reused only if its key could be decrypted.
         let knownAccount = accountSecret == account?.key ? account?.address : nil
         address = secret == order?.key ? order?.address : nil
         let external = try wanted.settings.externalAccount.map { account throws(TLSFailure) in
             ACMERun.ExternalAccount(id: account.id, key: try ExternalAccountKey.read(account.key))
         }
-        // What one way did not prove, the other may.
+        // Reverse the order of the challenge types after each failure, because another type may succeed.
         let hasFailedOnce = (state.failures[wanted.name]?.count ?? 0) % 2 == 1
         run = ACMERun(
             ACMERun.Wish(
@@ -50,7 +52,7 @@ struct CertificateJob {
             account: knownAccount, order: address, at: .now())
     }
 
-    /// A known key, or a new one.
+    /// Decrypts the stored key. Generates and encrypts a new key if there is none or it cannot be decrypted.
     private static func key(
         _ sealed: SealedSecret?, _ sealing: SealingKey, for purpose: String
     ) throws(TLSFailure) -> (PrivateKey, SealedSecret) {
@@ -63,7 +65,7 @@ struct CertificateJob {
         CertificateOrder(name: wanted.name, directory: wanted.directory, address: address, key: secret)
     }
 
-    /// Checked as listeners will use it.
+    /// Validates an issued chain by loading it as a listener would, and returns the record to replicate.
     func certificate(_ chain: [UInt8]) throws(TLSFailure) -> ManagedCertificate {
         let certificate = try ServerCertificate(chain: chain, key: key, name: wanted.name)
         guard certificate.names.contains(wanted.name), chain.count <= ManagedCertificates.Limit.chainBytes else {

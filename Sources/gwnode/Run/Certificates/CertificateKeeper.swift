@@ -4,13 +4,15 @@ import Raft
 import Synchronization
 import TLS
 
-/// Gets certificates, and renews them, while this node leads: one order at a time, of which the cluster knows all that the next
-/// leader needs to go on with it. Confined to the control thread.
+/// Obtains and renews ACME certificates while this node is the leader. It works on one order at a time, and replicates
+/// enough state for the next leader to resume the order. Confined to the control thread.
 final class CertificateKeeper {
     private static let timeout = Nanoseconds.seconds(2)
-    /// Before the same is proposed again: the others may just not have heard of it.
+    /// The minimum interval before the same change is proposed again. The first proposal may just not have been applied
+    /// yet.
     private static let repeatPause = Nanoseconds.seconds(1)
-    /// For nodes to show what the authority will look for. One that hangs or is down must not stop all orders.
+    /// The time to wait for all nodes to serve an ACME challenge. A node that hangs or is down must not block all
+    /// orders.
     private static let showPatience = Nanoseconds.seconds(10)
     private static let callTime = Nanoseconds.seconds(30)
 
@@ -29,7 +31,7 @@ final class CertificateKeeper {
     private var lastChange: CertificateChange.Change?
     private var beginsAt = Instant.zero
 
-    /// - Parameter wake: has `update` called soon, from any thread.
+    /// - Parameter wake: Schedules a call to `update`. It may be called from any thread.
     init(
         view: SharedClusterView, supplement: OwnSupplement, keys: EncryptionKeyKeeper,
         lookUp: @escaping Resolver.LookUp,
@@ -52,12 +54,12 @@ final class CertificateKeeper {
         if !isSame { wanted = configuration.managedNames() }
     }
 
-    /// To be called after every event and from time to time.
+    /// Starts or advances the current ACME order. Call after every event and periodically.
     func update() {
         guard let view = view.current, let configuration else { return }
         let state = view.state.certificates
         keys.update(view, isNeeded: !wanted.isEmpty || state != ManagedCertificates())
-        // With the entry that tells of this leader, all that former ones said is there.
+        // Once the entry that announces this leader is applied, so are all entries of earlier leaders.
         guard view.raft.role == .leader, view.raft.hasQuorum, view.state.leader?.term == view.raft.term,
             let key = keys.key, keys.isEstablished(view)
         else { return job = nil }
@@ -85,14 +87,14 @@ final class CertificateKeeper {
             return try CertificateJob(
                 name, number: jobs, term: view.raft.term, state, key, challenges: configuration.answerableChallenges)
         } catch {
-            // Until the others have heard of it.
+            // Do not start another job until the failure has had time to replicate.
             beginsAt = .now() + Self.repeatPause
             _ = submit(failed(.unusable(error), name.name, view), view)
             return nil
         }
     }
 
-    /// Does what the job asks for; false while it waits.
+    /// Performs the current job's next step. Returns false if the job has to wait.
     private func advance(_ view: ClusterView) -> Bool {
         guard let job else { return false }
         let (state, name) = (view.state.certificates, job.wanted.name)
@@ -150,7 +152,8 @@ final class CertificateKeeper {
         return false
     }
 
-    /// Whether all nodes show it: the authority may ask any, and one that restarts serves before it is connected.
+    /// Returns whether all nodes serve the challenge, or the wait has timed out. The CA may contact any node, and a
+    /// restarting node serves clients before it is connected to its peers.
     private func isShown(_ challenge: ACMEChallenge, _ view: ClusterView) -> Bool {
         let now = Instant.now()
         let limit = job?.showsUntil ?? now + Self.showPatience
@@ -174,7 +177,8 @@ final class CertificateKeeper {
         if !leftovers.isEmpty { _ = submit(.forget(leftovers), view) }
     }
 
-    /// Always false: what was proposed is there when the cluster's state says so.
+    /// Proposes a certificate change. Always returns false, because the job must wait until the change appears in the
+    /// replicated state.
     private func submit(_ change: CertificateChange.Change, _ view: ClusterView) -> Bool {
         guard Instant.now() >= proposesAt || change != lastChange else { return false }
         (lastChange, proposesAt) = (change, .now() + Self.repeatPause)
@@ -186,7 +190,8 @@ final class CertificateKeeper {
     }
 }
 
-/// Set by the control thread, cleared by whichever thread ends a proposal.
+/// Marks a proposal as in flight. The control thread sets the flag, and the thread that completes the proposal clears
+/// it.
 private final class ProposalMark: Sendable {
     private let mark = Atomic(false)
 
@@ -194,7 +199,7 @@ private final class ProposalMark: Sendable {
     func set(_ value: Bool) { mark.store(value, ordering: .releasing) }
 }
 
-/// The authority's answer, on its way from the thread that waited for it.
+/// Passes the ACME server's response from the HTTP client's thread to the control thread.
 private final class AnswerInbox: Sendable {
     private let answer = Mutex<(job: UInt64, result: Result<HTTPAnswer, HTTPCallFailure>)?>(nil)
     private let wake: @Sendable () -> Void
@@ -206,7 +211,7 @@ private final class AnswerInbox: Sendable {
         wake()
     }
 
-    /// Nil while there is none for this job.
+    /// Removes and returns the response for `job`, or nil if none has arrived.
     func take(_ job: UInt64) -> Result<HTTPAnswer, HTTPCallFailure>? {
         answer.withLock { answer in
             guard let got = answer, got.job == job else { return nil }

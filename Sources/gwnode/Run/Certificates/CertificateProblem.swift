@@ -2,18 +2,17 @@ import Gateway
 import Posix
 import TLS
 
-/// What the operator has to know about the files of certificates and keys.
+/// A problem with a certificate or key file that is reported to the operator.
 struct CertificateProblem {
-    /// With which the subjects of all of them begin.
     static let subjects = "certificate"
 
     let problem: Problem
-    /// Files can not be used as they are.
+    /// Whether the files cannot be loaded, as opposed to a certificate that is expiring.
     let isUnusable: Bool
-    /// This process goes on with what the files held before. One that began now could not.
+    /// Whether this process still uses the files' previous contents. A newly started process would not have them.
     let isBridged: Bool
 
-    /// Files of `owner` can not be used.
+    /// Creates the problem for files of `owner` that cannot be loaded.
     init(
         _ owner: String, _ files: String, _ failure: TLSFailure, _ severity: Problem.Severity, effect: String,
         isBridged: Bool
@@ -25,7 +24,8 @@ struct CertificateProblem {
         self.isBridged = isBridged
     }
 
-    /// A certificate in force ends soon, or has.
+    /// Creates the problem for a certificate in use that has expired or expires soon. Returns nil if the expiry is not
+    /// near.
     init?(_ owner: String, _ end: CertificateEnd, at now: Int, effect: String) {
         guard let warning = end.warning(at: now) else { return nil }
         problem = Problem(

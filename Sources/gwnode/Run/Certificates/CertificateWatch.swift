@@ -3,15 +3,15 @@ import Glibc
 import Posix
 import TLS
 
-/// Tells the operator of certificates that can not be used, and of those that end soon: in the log once, in the status for as
-/// long as it is so. Confined to the control thread.
+/// Reports certificates that are unusable or expire soon: once in the log, and in the status for as long as the problem
+/// lasts. Confined to the control thread.
 struct CertificateWatch {
     private static let pause = Nanoseconds.seconds(60)
 
     private let serving: Serving
     private var told: Set<String> = []
     private var looksAt = Instant.zero
-    /// The node's own; consensus and the admin API read it by themselves.
+    /// The expiry times of the node certificate and its CA. Raft and the admin API load these files separately.
     private var own: CertificateFiles<NodeCertificateFiles, [CertificateEnd]>
 
     init(_ node: NodeConfiguration, _ serving: Serving) {
@@ -28,7 +28,8 @@ struct CertificateWatch {
         own.adopt(node.certificate.map { [$0] } ?? [])
     }
 
-    /// Time passes too, and with it certificates end.
+    /// Returns whether a check is due: the node certificate's files have changed, or the check interval has passed and
+    /// a certificate may have neared its expiry.
     mutating func isDue() -> Bool { own.refresh() || Instant.now() >= looksAt }
 
     mutating func look(at listeners: ListenerSecurity, _ upstreams: UpstreamSecurity) {

@@ -4,11 +4,12 @@ import Glibc
 import Posix
 import TLS
 
-/// The file with the key for secrets, which people may copy: one line in Base64, as `openssl rand -base64 32` writes it.
+/// The file with the key that encrypts secrets in the replicated state. It holds one line of Base64, as written by
+/// `openssl rand -base64 32`, and operators may copy it between nodes.
 struct EncryptionKeyFile {
     let path: String
     private(set) var key: SealingKey?
-    /// Why there is no key although there is a file, and what helps.
+    /// The reason why an existing key file is unusable, with a command that helps to fix it.
     private(set) var problem: (what: String, command: String)?
     private var fingerprint: FileFingerprint?
 
@@ -16,7 +17,7 @@ struct EncryptionKeyFile {
 
     init(path: String) { self.path = path }
 
-    /// Reads the file if it has changed.
+    /// Reloads the key if the file has changed.
     mutating func refresh() {
         let found = FileFingerprint(path)
         guard found != fingerprint else { return }
@@ -34,7 +35,7 @@ struct EncryptionKeyFile {
         } catch { problem = ("\(error); \(error.cure)", "ls -l \(path)") }
     }
 
-    /// Keeps another key. One that was there stays beside it.
+    /// Writes a new key. The previous key is kept in a backup file in the same directory.
     mutating func replace(with key: SealingKey) throws(SystemError) {
         if let former = self.key {
             try replaceFile("\(path).\(String(former.id, radix: 16))", with: Self.text(of: former))

@@ -5,7 +5,7 @@ import Raft
 import Synchronization
 import TLS
 
-/// Notes that other nodes sent, on their way from the consensus thread to the control thread.
+/// Passes encryption key messages from other nodes from the consensus thread to the control thread.
 final class EncryptionKeyInbox: Sendable {
     private static let capacity = 64
     private let notes = Mutex<[(EncryptionKeyNote, NodeID)]>([])
@@ -23,8 +23,9 @@ final class EncryptionKeyInbox: Sendable {
     }
 }
 
-/// Has all nodes know one key for secrets in the replicated data. The leader makes it. Where connections between nodes are
-/// encrypted, the others ask for it; elsewhere the operator copies the file. Confined to the control thread.
+/// Ensures that all nodes share one key for encrypting secrets in the replicated state. The leader generates the key.
+/// If the nodes communicate over TLS, the others request the key; otherwise the operator must copy the file. Confined
+/// to the control thread.
 final class EncryptionKeyKeeper {
     private static let lookPause = Nanoseconds.seconds(1)
     private static let askPause = Nanoseconds.seconds(2)
@@ -41,7 +42,7 @@ final class EncryptionKeyKeeper {
 
     var key: SealingKey? { file.key }
 
-    /// Whether strangers can not read what nodes tell each other.
+    /// Whether the connections between nodes use TLS, so that the key can be sent over them.
     private var isSecured: Bool { node.certificate != nil }
 
     init(
@@ -56,7 +57,8 @@ final class EncryptionKeyKeeper {
         file.refresh()
     }
 
-    /// Whether enough nodes have the key of this one that no failure which the cluster survives loses it.
+    /// Returns whether a majority of voters has this node's key, so that the key survives any failure that the cluster
+    /// survives.
     func isEstablished(_ view: ClusterView) -> Bool {
         guard let key else { return false }
         let voters = view.raft.membership.voters
@@ -67,7 +69,9 @@ final class EncryptionKeyKeeper {
         view.connected.filter { view.sightings[$0]?.supplement.encryptionKey == key }.sorted()
     }
 
-    /// - Parameter isNeeded: whether there is, or will be, something to encrypt.
+    /// Generates, requests or hands out the key, and reports a problem if this node lacks it.
+    ///
+    /// - Parameter isNeeded: Whether there is, or soon will be, a secret to encrypt.
     func update(_ view: ClusterView, isNeeded: Bool) {
         let now = Instant.now()
         if now >= looksAt {
@@ -87,7 +91,7 @@ final class EncryptionKeyKeeper {
         if wanted == file.key?.id { return settle() }
         let holders = holders(of: wanted, view)
         guard let holder = holders.first else {
-            // A new one that most have was given to them because the former is lost.
+            // If a majority has another key, the operator has deliberately replaced a lost one.
             if isEstablished(view) { return settle() }
             return complain(
                 "no node has the key for the cluster's private keys",
@@ -108,7 +112,7 @@ final class EncryptionKeyKeeper {
             command: "scp \(place):\(file.path) \(file.path)")
     }
 
-    /// That of what is encrypted already, or else that of the leader.
+    /// Returns the ID of the key that this node should have: the key of the existing secrets, or else the leader's key.
     private func wantedKey(_ view: ClusterView) -> UInt64? {
         if let sealed = view.state.certificates.sealingKey { return sealed }
         guard let leader = view.raft.leader, leader != node.node.id else { return nil }

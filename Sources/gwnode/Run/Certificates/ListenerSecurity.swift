@@ -2,9 +2,9 @@ import Gateway
 import Posix
 import TLS
 
-/// Keeps the listeners' certificates as their files are: reads them when the configuration or a file changes. Each certificate
-/// stands for itself: one that can not be used leaves the others as they are, and goes on as it was before if it could be used
-/// then. A listener without any does not listen. Confined to the control thread.
+/// Manages the listeners' TLS certificates, and reloads them when the configuration or a file changes. Certificates
+/// fail independently: an unusable one does not affect the others, and its last good version stays in use. A TLS
+/// listener without any certificate is closed. Confined to the control thread.
 final class ListenerSecurity {
     private typealias KeyPair = TLSServerSettings.KeyPair
 
@@ -13,9 +13,9 @@ final class ListenerSecurity {
     private let tickets = TicketKeys()
     private var keyring = TicketKeyring()
     private var listeners: [Listener] = []
-    /// By the listener's name: those for which the cluster gets certificates.
+    /// The host names for which the cluster obtains ACME certificates, by listener name.
     private var managedNames: [String: [String]] = [:]
-    /// By the one name that each has.
+    /// The usable ACME certificates, by host name. Each certificate has exactly one name.
     private var managed: [String: ServerCertificate] = [:]
     private var challenge: ChallengeCertificate?
     private var certificates = CertificateFiles<KeyPair, ServerCertificate>(
@@ -23,9 +23,9 @@ final class ListenerSecurity {
         read: { files throws(TLSFailure) in try ServerCertificate(files) })
     private var authorities = CertificateFiles<String, ClientAuthorities>(
         paths: { [$0] }, read: { path throws(TLSFailure) in try ClientAuthorities(path) })
-    /// By the listener's name; none for those that can not be secured.
+    /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
     private var secured: [String: SecuredListener] = [:]
-    /// How listeners are served now.
+    /// The listener settings that were last published to the workers.
     private(set) var plan = ListenerSettingsPlan()
 
     init(node: NodeConfiguration, publish: @escaping (ListenerSettingsPlan) -> Void) {
@@ -45,13 +45,13 @@ final class ListenerSecurity {
         secure()
     }
 
-    /// Takes the certificates that the cluster got by itself, and what it shows to get more.
+    /// Applies the cluster's ACME certificates and the certificate for a pending TLS-ALPN-01 challenge.
     func adopt(_ store: ManagedCertificateStore) {
         (managed, challenge) = (store.usable, store.challenge)
         secure()
     }
 
-    /// Takes the cluster's keys of session tickets, once there are any.
+    /// Applies the cluster's session ticket keys. An empty keyring is ignored.
     func adopt(_ keyring: TicketKeyring) {
         guard keyring != self.keyring, !keyring.entries.isEmpty else { return }
         self.keyring = keyring
@@ -59,7 +59,7 @@ final class ListenerSecurity {
         Log.info("tls: rotated the session ticket key")
     }
 
-    /// Reads the files that have changed. True when there were some.
+    /// Reloads the certificate files that have changed. Returns whether any had changed.
     func refresh() -> Bool {
         let haveChanged = [certificates.refresh(), authorities.refresh()].contains(true)
         if haveChanged { secure() }
@@ -116,14 +116,14 @@ final class ListenerSecurity {
         )
     }
 
-    // MARK: What the operator is told
+    // MARK: Problem reporting
 
-    /// Of the certificates in force.
+    /// The expiry times of the listener certificates and client CAs in use.
     var ends: [CertificateEnd] {
         secured.values.flatMap { $0.certificates.map(\.end) + [$0.clients?.end].compactMap(\.self) }
     }
 
-    /// What is wrong with the listeners' files, and which certificates end soon.
+    /// Returns the problems with the listeners' certificates: unusable files, and certificates that expire soon.
     func problems(at now: Int) -> [CertificateProblem] {
         listeners.flatMap { listener -> [CertificateProblem] in
             guard let settings = listener.tls?.settings else { return [] }

@@ -2,20 +2,21 @@ import Gateway
 import Posix
 import TLS
 
-/// The cluster's own certificates as this node serves them. A copy with sealed keys is kept in the data directory,
-/// because releases before 0.2.0 start from it when they have no quorum.
+/// The cluster's ACME certificates, decrypted and ready to serve. A copy with encrypted keys is saved in the data
+/// directory, because releases before 0.2.0 start from that copy when they have no quorum.
 struct ManagedCertificateStore {
     private let path: String
     private var known = ManagedCertificates()
     private var key: SealingKey?
     private var isUnsaved = false
-    /// By the one name that each has.
+    /// The certificates that this node could decrypt and load, by host name. Each certificate has exactly one name.
     private(set) var usable: [String: ServerCertificate] = [:]
     private(set) var challenge: ChallengeCertificate?
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-certificates" }
 
-    /// True when there is something else to serve.
+    /// Applies the replicated certificates. Returns true if the certificates or the challenge to serve may have
+    /// changed.
     mutating func update(_ state: ManagedCertificates, _ key: SealingKey?) -> Bool {
         guard state != known || key != self.key else { return false }
         let isNew = state.entries != known.entries
@@ -38,7 +39,7 @@ struct ManagedCertificateStore {
     }
 
     private static func read(_ entry: ManagedCertificate, _ name: String, _ key: SealingKey?) -> ServerCertificate? {
-        // Whoever has no key says so by itself.
+        // A missing encryption key is not logged here, because `EncryptionKeyController` reports it.
         guard let text = key?.open(entry.key, for: ManagedCertificate.purpose(name)) else { return nil }
         do throws(TLSFailure) {
             return try ServerCertificate(chain: entry.chain, key: try PrivateKey.read(text), name: name)

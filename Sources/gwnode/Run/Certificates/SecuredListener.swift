@@ -1,27 +1,27 @@
 import Posix
 import TLS
 
-/// What a listener is secured with, and what that was made of.
+/// A listener's TLS server context, and the certificates that it was built from.
 package struct SecuredListener {
     package typealias KeyPair = TLSServerSettings.KeyPair
 
     package let server: TLSServer
     package let certificates: [ServerCertificate]
-    /// Nil where no client is asked for a certificate.
+    /// The CAs that verify client certificates. Nil if the listener does not request client certificates.
     package let clients: ClientAuthorities?
-    /// Files that a new configuration has brought and that can not be used: the certificates that there were before it go on
-    /// until they can.
+    /// The newly configured key pairs that cannot be loaded. The listener keeps serving its previous certificates until
+    /// these load.
     package let bridged: Set<KeyPair>
     private let wanted: [KeyPair]
 
     /// - Parameters:
-    ///   - certificates: what can be used of those that the settings name.
-    ///   - managed: those that the cluster got by itself for this listener; nil where it gets none, so that without a
-    ///     certificate nobody may be served.
-    ///   - challenge: for an authority that asks for it.
-    ///   - clients: nil also when they can not be used.
-    ///   - former: what the listener was secured with until now.
-    /// - Returns: nil when nobody may be served.
+    ///   - certificates: The configured key pairs that could be loaded.
+    ///   - managed: The listener's ACME certificates, or nil if it does not use ACME. Without ACME, at least one
+    ///     certificate is required.
+    ///   - challenge: The certificate for a pending TLS-ALPN-01 challenge.
+    ///   - clients: The client CAs, or nil if none are configured or they cannot be loaded.
+    ///   - previous: The listener's TLS state until now.
+    /// - Returns: Nil if the listener must not serve clients.
     package init?(
         _ name: String, _ settings: TLSServerSettings, certificates: [KeyPair: ServerCertificate],
         managed: [ServerCertificate]? = nil, challenge: ChallengeCertificate? = nil, clients: ClientAuthorities?,
@@ -30,7 +30,7 @@ package struct SecuredListener {
         var settings = settings
         if clients == nil {
             if settings.clientCertificates?.mode == .required { return nil }
-            // Whom nobody can vouch for is served like one who shows nothing.
+            // Without a CA, client certificates cannot be verified, so treat every client as one without a certificate.
             settings.clientCertificates = nil
         }
         var usable = settings.certificates.compactMap { certificates[$0] }

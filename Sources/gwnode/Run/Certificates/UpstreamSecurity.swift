@@ -2,14 +2,15 @@ import Gateway
 import Posix
 import TLS
 
-/// Keeps what backends are reached with as its files are: reads them when the configuration or a file changes. Confined to
+/// Manages the TLS client contexts for backends, and reloads them when the configuration or a file changes. Confined to
 /// the control thread.
 final class UpstreamSecurity {
     private typealias Files = CertificateFiles<TLSClientSettings, TLSClient>
 
     private var files = Files(paths: { $0.paths }, read: { settings throws(TLSFailure) in try TLSClient(settings) })
 
-    /// What is made of the same files for backends with names.
+    /// The TLS contexts for backends with DNS names. Each is derived from its upstream's context (`of`) by setting the
+    /// server name.
     private var named: [TLSClientSettings: (of: TLSClient, client: TLSClient)] = [:]
     private var names: [TLSClientSettings: Set<String>] = [:]
 
@@ -22,12 +23,12 @@ final class UpstreamSecurity {
         }
     }
 
-    /// Reads the files that have changed. True when there were some.
+    /// Reloads the TLS files that have changed. Returns whether any had changed.
     func refresh() -> Bool { files.refresh() }
 
     func reload() { files.reload() }
 
-    /// What there is now.
+    /// The current TLS context, or the load error, for each of the configured TLS settings.
     var securities: BackendSecurities {
         var securities: [TLSClientSettings: BackendSecurity] = [:]
         var named: [TLSClientSettings: (of: TLSClient, client: TLSClient)] = [:]
@@ -39,7 +40,8 @@ final class UpstreamSecurity {
                 if files.entries[own] != nil { continue }
                 securities[own] = security
                 guard let client = security.client else { continue }
-                // Idle connections are good for as long as this stays the same.
+                // Reuse the derived context if possible, because idle backend connections are valid only while it stays
+                // the same.
                 let known = self.named[own].flatMap { $0.of == client ? $0.client : nil }
                 let next = known ?? TLSClient(client, naming: name)
                 named[own] = (client, next)
@@ -57,12 +59,12 @@ final class UpstreamSecurity {
                 ?? "its TLS files are not loaded yet")
     }
 
-    /// Of the authorities of backends, and of the certificates that are shown to these.
+    /// The expiry times of the backends' CAs, and of the client certificates presented to backends.
     var ends: [CertificateEnd] {
         Set(files.entries.values.flatMap { $0.made?.ends ?? [] }).sorted { $0.file < $1.file }
     }
 
-    /// What is wrong with the files, and which certificates end soon.
+    /// Returns the problems with TLS to backends: unusable files, and certificates that expire soon.
     func problems(at now: Int) -> [CertificateProblem] {
         let unusable = files.entries.compactMap { settings, entry in
             entry.problem.map { failure in

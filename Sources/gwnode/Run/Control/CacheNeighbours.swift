@@ -3,14 +3,14 @@ import Posix
 import Raft
 import TLS
 
-/// Knows which nodes can be asked for what their caches have. Confined to the control thread.
+/// Tracks the nodes from whose caches this node can fetch responses. Confined to the control thread.
 final class CacheNeighbours {
     private let own: NodeID
-    /// By which this node lets others in; nil: it does not.
+    /// The secret with which peers authenticate to this node's cache. Nil if this node does not serve peers.
     private let secret: SharedSecret?
-    /// Of the Raft ports.
+    /// Returns the address of each node's Raft port, which also accepts peer cache connections.
     private let addresses: () -> [NodeID: SocketAddress]
-    /// Made of the secret that each has told last.
+    /// The TLS client context for each node, built from the secret that the node last announced.
     private var clients: [NodeID: (secret: SharedSecret, client: TLSClient)] = [:]
 
     init(of own: NodeID, secret: SharedSecret?, addresses: @escaping () -> [NodeID: SocketAddress]) {
@@ -19,7 +19,7 @@ final class CacheNeighbours {
         self.addresses = addresses
     }
 
-    /// This one and those with an open connection, if they take such questions.
+    /// Returns the nodes that serve peer cache fetches, among this node and its connected peers.
     func nodes(in view: ClusterView) -> CacheNodes {
         let addresses = addresses()
         let members = Set(view.connected).union([own]).compactMap { node -> CacheNodes.Member? in
@@ -31,7 +31,8 @@ final class CacheNeighbours {
         return CacheNodes(own: own.number, members: members.sorted { $0.id < $1.id })
     }
 
-    /// Connections to a node are good for as long as this stays the same.
+    /// Returns the TLS client context for a node. It is cached, because pooled connections to the node are valid only
+    /// while it stays the same.
     private func client(of node: NodeID, _ secret: SharedSecret) -> TLSClient? {
         if let known = clients[node], known.secret == secret { return known.client }
         let client = try? TLSClient(secret)

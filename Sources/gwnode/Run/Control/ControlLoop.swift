@@ -3,28 +3,28 @@ import Glibc
 import Posix
 import Raft
 
-/// The control thread: turns what the cluster agreed on, and what this node sees itself, into what the workers serve
-/// and the prober checks; and proposes what this node has to tell the cluster.
+/// The control thread's event loop. It turns the replicated state and local observations into routing tables for the
+/// workers and targets for the health prober, and makes this node's automatic proposals.
 enum ControlLoop {
     enum Event: Sendable {
-        /// The consensus thread has published a view with news.
+        /// The consensus thread has published a view with relevant changes.
         case viewChanged
-        /// The prober has come to another verdict on a backend.
+        /// The health prober's verdict on a backend has changed.
         case verdict(BackendKey, HealthVerdict)
-        /// Something of another thread that has no time for it.
+        /// Runs work that would take too long on the thread that posted it.
         case perform(@Sendable () -> Void)
-        /// The operator has renewed certificates.
         case reloadCertificates
         case stop
     }
 
     static let mailboxCapacity = 16_384
-    /// How often the other nodes are told how this one is, and unanswered proposals are made again.
+    /// The longest time between two turns, so that node reports are sent and lost proposals are retried even without
+    /// events.
     static let beat = Nanoseconds.milliseconds(250)
-    /// From the end of one turn to the beginning of the next.
+    /// The sleep after a turn that handled events, which lets further events accumulate into one batch.
     static let turnPauseMilliseconds: Int32 = 2
 
-    /// Returns after `stop`.
+    /// Runs the control loop until it receives `Event.stop`.
     static func run(
         _ mailbox: Mailbox<Event>, _ serving: ServingControl, _ proposer: Proposer, _ proposals: OwnProposals,
         _ members: MembershipKeeper,
@@ -60,7 +60,7 @@ enum ControlLoop {
             members.update(fitness.succession.eligibility)
             scaling.update()
             if hasNews { tellWatchers() }
-            // Thousands of changes a second are taken in a few hundred turns.
+            // Sleep briefly, so that thousands of changes per second are batched into a few hundred turns.
             if !events.isEmpty { _ = poll(nil, 0, turnPauseMilliseconds) }
         }
     }

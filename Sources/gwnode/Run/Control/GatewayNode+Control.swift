@@ -7,7 +7,7 @@ import TLS
 import VirtualIP
 
 extension GatewayNode {
-    /// The body of the control thread.
+    /// The control thread's entry point. Creates the controllers and runs the control loop.
     static func runControl(
         _ configuration: NodeConfiguration, _ seed: SeedConfiguration?, _ events: Mailbox<ControlLoop.Event>,
         _ view: SharedClusterView, _ serving: Serving, _ workers: WorkerPool, _ prober: HealthProber,

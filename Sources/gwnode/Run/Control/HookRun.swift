@@ -1,7 +1,7 @@
 import Glibc
 import Posix
 
-/// One run of a program that an operator wrote: no longer than its time, and no more kept of its output than a few lines.
+/// One execution of the operator's scaling hook, with a deadline and a limit on the captured output.
 final class HookRun {
     private static let outputBytes = 4096
 
@@ -14,7 +14,8 @@ final class HookRun {
         self.deadline = deadline
     }
 
-    /// What came of it; nil while it runs. Whoever is late is killed with all that it has started.
+    /// Returns the hook's outcome, or nil while it is running. After the deadline, the hook's entire process group is
+    /// killed.
     func poll(at now: Instant) -> ScalingHookEnd? {
         captured.read()
         guard let end = captured.process.poll() else {

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Raft
 
-/// Keeps the keys of issuers together in a cluster: the leader asks for them, and the log has them. Confined to the control thread.
+/// Coordinates the public keys of token issuers across the cluster: the leader fetches them and replicates them through
+/// the log. Confined to the control thread.
 final class IssuerKeyKeeper {
     private enum Part: Equatable {
         case single, leads, follows(NodeID), waits
@@ -14,9 +15,9 @@ final class IssuerKeyKeeper {
 
     init(_ fetcher: KeyFetcher) { self.fetcher = fetcher }
 
-    /// To be called after every event.
+    /// Passes the replicated keys and this node's role to the key fetcher. Call after every event.
     func update(_ view: ClusterView) {
-        // Whoever has them asks nobody.
+        // A node that has the replicated keys does not need to fetch them.
         if let keys = view.served?.issuerKeys, keys != agreed {
             agreed = keys
             fetcher.agree(on: agreed)
@@ -34,13 +35,13 @@ final class IssuerKeyKeeper {
         part = present
         switch present {
         case .single: fetcher.follow(.reader(from: .zero))
-        // Until now another node may have asked.
+        // Delay the first fetch, because another node may just have contacted the issuer.
         case .leads, .waits: fetcher.follow(.reader(from: .now() + KeyFetches.pause))
         case .follows(let leader): fetcher.follow(.follower(of: leader))
         }
     }
 
-    /// What the leader tells the cluster; nil for nothing.
+    /// Returns the command with which the leader replicates newly fetched keys, or nil if there is nothing to propose.
     func command(_ state: ClusterState) -> Command? {
         guard state.level >= .second else { return nil }
         return state.issuerKeys.change(to: fetcher.lastRead, at: .now()).map { .changeIssuerKeys($0) }

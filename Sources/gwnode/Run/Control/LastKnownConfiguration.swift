@@ -2,19 +2,19 @@ import Gateway
 import Glibc
 import Posix
 
-/// The gateway configuration that this node served last, kept beside its log.
+/// The gateway configuration that this node served last, saved in the data directory.
 ///
-/// The node falls back to it if it starts and cannot read the configuration in force. Releases before 0.2.0 start from it, so it
-/// also matters when an operator goes back to one of them.
+/// The node falls back to this file if it starts and cannot parse the cluster's current configuration. Releases before
+/// 0.2.0 start from the file, so it also matters after a downgrade.
 struct LastKnownConfiguration {
     private let path: String
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-gateway.json5" }
 
-    /// Whether this node has served before.
+    /// Whether the file exists, which means that this node has served a configuration before.
     var exists: Bool { access(path, F_OK) == 0 }
 
-    /// nil when there is none, or none that can be read any more.
+    /// Returns the saved configuration, or nil if the file is missing or cannot be parsed.
     func load() -> GatewayConfiguration? {
         guard let bytes = try? readFile(path, limit: Command.Limit.sourceBytes) else { return nil }
         do throws(ConfigurationProblems) {
@@ -25,7 +25,7 @@ struct LastKnownConfiguration {
         }
     }
 
-    /// Replaces the file as a whole, so that a crash leaves the old one or the new one.
+    /// Replaces the file atomically, so that a crash leaves either the old or the new contents.
     func save(_ source: String) {
         do throws(SystemError) {
             try replaceFile(path, with: Array(source.utf8))

@@ -3,8 +3,9 @@ import Glibc
 import Posix
 import Raft
 
-/// Where the other members were reached last, kept beside the log. The node file need not list those who joined later,
-/// and after a restart of all nodes nobody can be asked before they have found each other.
+/// The last known Raft addresses of the other members, saved in the data directory. The node file need not list members
+/// that joined later, and after a restart of all nodes, the nodes must find each other before they can read the
+/// replicated membership.
 struct LastKnownMembers {
     private static let title = "gwnode members 1"
     private static let byteLimit = 64 << 10
@@ -13,7 +14,8 @@ struct LastKnownMembers {
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-members" }
 
-    /// Empty when nothing is kept or it can not be read: the node file is enough to begin with.
+    /// Returns the saved addresses. Returns an empty list if the file is missing or unreadable, because the node file
+    /// is enough to start with.
     func load() -> [PeerAddress] {
         guard access(path, F_OK) == 0 else { return [] }
         do {

@@ -1,12 +1,12 @@
 import Gateway
 import Posix
 
-/// Which addresses this node listens on for clients, besides those that the loopback provider opens and closes with
-/// the virtual addresses.
+/// The addresses on which this node listens for clients. It does not include those that the loopback provider opens and
+/// closes together with the virtual addresses.
 struct ListenerPlan {
     struct Endpoint: Hashable {
         var address: SocketAddress
-        /// A virtual address, which may not be on this machine at the moment.
+        /// Whether this is a virtual address, which may not be assigned to this machine at the moment.
         var isVirtual: Bool
     }
 
@@ -21,7 +21,7 @@ struct ListenerPlan {
                 continue
             }
             endpoints.insert(Endpoint(address: own, isVirtual: false))
-            // A listener on all addresses takes the traffic to virtual ones along.
+            // A listener on the wildcard address already receives the traffic to the virtual addresses.
             guard case .netlink = node.virtualAddress, !(own.ip.isUnspecified && own.port == listener.port) else {
                 continue
             }
@@ -33,7 +33,7 @@ struct ListenerPlan {
         self.endpoints = endpoints
     }
 
-    /// `[::]`, or `0.0.0.0` where the kernel has no IPv6.
+    /// The wildcard address: `[::]`, or `0.0.0.0` if the kernel has no IPv6.
     static let allAddresses: IPAddress = {
         let six = IPAddress(high: 0, low: 0)
         let hasIPv6 = (try? Socket.listen(on: SocketAddress(ip: six, port: 0))) != nil

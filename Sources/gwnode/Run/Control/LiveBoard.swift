@@ -2,14 +2,14 @@ import Gateway
 import Posix
 import Synchronization
 
-/// What this node did in the last second, and the cluster in the last minutes as far as this node knows. Written by
-/// the control thread, read by any.
+/// Stores this node's traffic statistics for the last second and the cluster's for the last five minutes. The control
+/// thread writes them, and any thread may read them.
 final class LiveBoard: Sendable {
     private struct State {
         var sampler = LiveSampler()
         var routeSampler = RouteSampler()
         var sample: LiveSample?
-        /// Set until the others are told of `sample`.
+        /// True until `sample` has been taken for a report to the other nodes.
         var isUntold = false
         var document: LiveDocument?
         var history: [LiveDocument.Point] = []
@@ -18,19 +18,20 @@ final class LiveBoard: Sendable {
     }
 
     private static let interval = Nanoseconds.seconds(1)
-    /// From one look for problems to the next while there is no news: only for those that come with time alone.
+    /// The interval between problem checks while nothing changes. These checks only catch problems that arise from the
+    /// passage of time.
     private static let judgementPause = Nanoseconds.seconds(30)
-    /// Five minutes.
+    /// Five minutes of history, at one point per second.
     private static let historyPoints = 300
     private let state = Mutex(State())
 
     var sample: LiveSample? { state.withLock { $0.sample } }
-    /// Nil before the first sample.
+    /// The cluster's latest live statistics, or nil before the first sample.
     var document: LiveDocument? { state.withLock { $0.document } }
     var history: [LiveDocument.Point] { state.withLock { $0.history } }
     var nextDeadline: Instant { state.withLock { $0.nextSample } }
 
-    /// The newest sample, once.
+    /// Returns the newest sample, or nil if that sample has already been taken.
     func takeSample() -> LiveSample? {
         state.withLock { state in
             defer { state.isUntold = false }
@@ -38,11 +39,11 @@ final class LiveBoard: Sendable {
         }
     }
 
-    /// Takes a sample when it is time. True when there is a new one.
+    /// Samples the proxy's counters and schedules the next sample. Returns true if there is a new sample.
     func update(_ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamMeasures)]) -> Bool {
         let now = Instant.now()
         return state.withLock { state in
-            // Steady, unless the thread was held up.
+            // Keep a fixed cadence, but do not catch up on samples that were missed while the thread was stalled.
             state.nextSample = max(state.nextSample, now - Self.interval) + Self.interval
             guard let sample = state.sampler.sample(proxy, upstreams, at: now) else { return false }
             state.sample = sample
@@ -51,7 +52,7 @@ final class LiveBoard: Sendable {
         }
     }
 
-    /// What the busiest routes do, when there is something new.
+    /// Returns the traffic of the busiest routes, or nil if there is nothing new to report.
     func sampleRoutes(
         _ proxy: ProxyStatistics, _ measures: () -> [(label: String, measures: RouteMeasures)]
     ) -> RouteTraffic? {
@@ -60,7 +61,7 @@ final class LiveBoard: Sendable {
 
     func noteNews() { state.withLock { $0.nextJudgement = .zero } }
 
-    /// Whether to look for problems now: after news, and from time to time.
+    /// Returns true if a problem check is due, which is after a change and periodically, and schedules the next check.
     func beginsJudgement() -> Bool {
         let now = Instant.now()
         return state.withLock { state in
@@ -70,7 +71,7 @@ final class LiveBoard: Sendable {
         }
     }
 
-    /// Keeps what the cluster does now.
+    /// Stores the cluster's current statistics and appends them to the history.
     func note(_ document: LiveDocument) {
         state.withLock { state in
             state.document = document

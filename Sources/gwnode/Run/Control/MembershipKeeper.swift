@@ -3,16 +3,16 @@ import Posix
 import Raft
 import Synchronization
 
-/// Keeps the addresses of the peers in step with the replicated members and, at the leader, Raft's membership in step
-/// with what the operator wants. Confined to the control thread.
+/// Reconciles the peers' addresses with the replicated member records. On the leader, it also reconciles Raft's
+/// membership with the roles that the operator has requested. Confined to the control thread.
 ///
-/// What is to be done is found anew from the view each time, so that a step that failed or was lost is made again.
+/// The next step is derived from the current view each time, so a step that failed or was lost is retried.
 final class MembershipKeeper {
     private let node: NodeConfiguration
     private let view: SharedClusterView
     private let raft: RaftNode<ClusterHost>
     private let mover: AddressMover
-    /// Takes where the other nodes are reached.
+    /// Receives the resolved Raft addresses of the other nodes.
     private let setPeers: ([SocketAddress]) -> Void
     private let lastKnown: LastKnownMembers
     private var remembered: [PeerAddress]
@@ -22,9 +22,10 @@ final class MembershipKeeper {
     private var nextHandover = Instant.zero
 
     private static let forgetTimeout = Nanoseconds.seconds(2)
-    /// From one handover to the next, so that a cluster whose other nodes come and go is not made worse by moves.
+    /// The minimum interval between handovers, so that repeated moves do not further destabilize a cluster with
+    /// flapping nodes.
     private static let handoverPause = Nanoseconds.seconds(3)
-    /// A peer that answered within this is able to lead.
+    /// A peer that has responded within this time counts as able to lead.
     private static let silenceLimit = Nanoseconds.seconds(1)
 
     init(
@@ -40,7 +41,7 @@ final class MembershipKeeper {
         remembered = lastKnown.load()
     }
 
-    /// To be called after every event and from time to time.
+    /// Performs the next reconciliation step, if there is one. Call after every event and periodically.
     func update(_ eligibility: LeaderEligibility) {
         guard let view = view.current else { return }
         let directory = MemberDirectory(of: view, node)
@@ -58,8 +59,8 @@ final class MembershipKeeper {
         }
     }
 
-    /// With what was known before the restart, for members whose records are in entries that are not committed yet: all
-    /// nodes may have started at once, and these may be the ones that the others need for a majority.
+    /// Returns the peers' addresses. Addresses saved before a restart fill in for members whose records are not
+    /// committed yet, because after a restart of all nodes those members may be needed for a majority.
     private func addressBook(of directory: MemberDirectory, _ view: ClusterView) -> [PeerAddress] {
         var book = directory.addressBook(without: node.node.id)
         let missing = Set(view.raft.membership.everyone).subtracting(book.map(\.id))
@@ -95,7 +96,8 @@ final class MembershipKeeper {
     }
 }
 
-/// A refusal is no news: the step is tried again while it is wanted.
+/// Logs the outcome of a membership change. A refusal is logged only at debug level, because the change is retried for
+/// as long as it is needed.
 private func note(_ change: MembershipChange, _ refusal: MembershipRefusal?) {
     if let refusal { return Log.debug("members: \(change) must wait: \(refusal)") }
     switch change {
@@ -112,7 +114,8 @@ private func note(_ change: MembershipChange, _ refusal: MembershipRefusal?) {
     }
 }
 
-/// Set by the control thread, cleared by whichever thread ends the step.
+/// Marks a membership step as in flight. The control thread sets the flag, and the thread that completes the step
+/// clears it.
 private final class StepFlag: Sendable {
     private let flag = Atomic(false)
 
@@ -121,7 +124,7 @@ private final class StepFlag: Sendable {
 }
 
 extension MemberDirectory {
-    /// As `node` knows it; without a view only from its file.
+    /// Builds the member directory from the cluster view, or from the node file alone if there is no view yet.
     init(of view: ClusterView?, _ node: NodeConfiguration) {
         let nobody = Membership(voters: [])
         self.init(

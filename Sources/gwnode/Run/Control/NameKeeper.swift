@@ -2,39 +2,42 @@ import Gateway
 import Posix
 import Raft
 
-/// Knows the backends behind names: as the leader by asking for the cluster, otherwise by what that agreed on. Confined to
-/// the control thread.
+/// Tracks the addresses of backends that are configured by DNS name. The leader resolves the names for the cluster, and
+/// followers use the replicated result. Confined to the control thread.
 final class NameKeeper {
-    /// From one entry of the log to the next.
+    /// The minimum interval between two log entries with DNS changes.
     private static let proposalPause = Nanoseconds.seconds(1)
-    /// After which the others are told how old the answers are.
+    /// The interval at which the age of the DNS answers is reported to the other nodes.
     private static let reportPause = Nanoseconds.seconds(2)
 
     private let service: NameService
     private let serving: Serving
     private var duty = NameDuty()
-    /// As its file has it, with its revision if the cluster has agreed on it.
+    /// The gateway configuration before DNS names are expanded, with its revision if it comes from the replicated
+    /// state.
     private var adopted: (configuration: GatewayConfiguration, revision: Revision?)?
     private var isAsking = false
     private var hasNewNames = false
     private var urgent: Set<DNSName> = []
     private var seenRevision: UInt64?
-    /// What this node's own answers mean.
+    /// The backends according to this node's own DNS answers.
     private var own = NamedBackends()
     private var nextReport = Instant.zero
-    /// Of which the log told already.
+    /// The names whose resolution failure has already been logged.
     private var knownFailing: Set<String> = []
     private var nextProposal = Instant.zero
     private var waitsToPropose = false
     private var hasNewVerdicts = false
-    /// What is to be served.
+    /// The resolved backends that this node should serve.
     private(set) var backends = NamedBackends()
-    /// What `backends` was chosen from.
+    /// The inputs from which `backends` was last computed.
     private var choice = Choice()
-    /// What the cluster and this node knew when there was nothing to tell.
+    /// The inputs at the last time that the replicated and local answers matched, so that they need not be compared in
+    /// detail again.
     private var agreement: Choice?
 
-    /// Compared at each update. That is cheap, as unchanged values share their memory.
+    /// The inputs for choosing the backends. Comparing them on every update is cheap, because unchanged values share
+    /// their storage.
     private struct Choice: Equatable {
         var agreed = NamedBackends()
         var own = NamedBackends()
@@ -47,7 +50,7 @@ final class NameKeeper {
         self.serving = serving
     }
 
-    /// When the cluster can be told what it could not be told yet.
+    /// The time at which a rate-limited DNS proposal can be made.
     var nextDeadline: Instant { waitsToPropose && nextProposal > .now() ? nextProposal : .distantFuture }
 
     func adopt(_ configuration: GatewayConfiguration, _ revision: Revision?) {
@@ -55,10 +58,11 @@ final class NameKeeper {
         hasNewNames = true
     }
 
-    /// A check has changed its mind about a backend.
+    /// Records that a backend's health verdict has changed, so that its name may be resolved again early.
     func noteVerdict() { hasNewVerdicts = true }
 
-    /// To be called after every event and from time to time; `view` is nil until the consensus thread has made a turn.
+    /// Updates the resolver's names and the resolved backends. Call after every event and periodically. `view` is nil
+    /// until the consensus thread's first turn.
     func update(_ view: ClusterView?) {
         guard let configuration = adopted?.configuration else { return }
         let now = Instant.now()
@@ -109,7 +113,7 @@ final class NameKeeper {
         }
         guard hasNewVerdicts else { return }
         hasNewVerdicts = false
-        // What does not answer may be somewhere else by now.
+        // A backend that is down may have moved to another address, so resolve its name again early.
         let down = serving.withState { Set($0.verdicts.filter { $0.value.status == .down }.keys) }
         let failing = down.isEmpty ? [] : own.names(of: configuration, among: down)
         if failing != urgent {
@@ -131,7 +135,8 @@ final class NameKeeper {
         }
     }
 
-    /// What the leader tells the cluster; nil for nothing.
+    /// Returns the command with which the leader replicates changed DNS answers, or nil if there is nothing to propose
+    /// now.
     func command(_ view: ClusterView) -> Command? {
         guard duty.part == .leads, view.state.level >= .second, let adopted, adopted.revision == view.state.revision
         else { return nil }

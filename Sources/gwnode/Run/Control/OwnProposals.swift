@@ -5,11 +5,11 @@ import Raft
 import Synchronization
 import TLS
 
-/// What this node tells the cluster of its own accord: its verdicts, who it is, that it leads, that it holds the
-/// virtual addresses, and the first configuration. Confined to the control thread.
+/// Makes the proposals that this node originates without an operator: its health verdicts, its member record, its
+/// leadership, the holder of the virtual addresses, and the first configuration. Confined to the control thread.
 ///
-/// Each kind has at most one proposal under way. What is to be said is found anew from the view each time, so a lost
-/// proposal is made again and one that arrived is not.
+/// Each kind has at most one proposal in flight. Proposals are derived from the current view each time, so a lost
+/// proposal is retried and an applied one is not.
 final class OwnProposals {
     enum Kind: Int, CaseIterable, Sendable {
         case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
@@ -29,10 +29,9 @@ final class OwnProposals {
     private let membersBelow: (FeatureLevel) -> [String]
     private let names: NameKeeper
     private let issuerKeys: IssuerKeyKeeper
-    /// The kinds with a proposal under way.
     private let pending = PendingKinds()
     private var reporter: HealthReporter
-    /// Through here the log is applied in the state that `reporter` knows.
+    /// The applied log index of the state that `reporter` last saw.
     private var applied: LogIndex?
     private var reportPace = ReportPace()
     private var reportedSupplement: (facts: NodeSupplement, openedConnections: UInt64)?
@@ -63,7 +62,7 @@ final class OwnProposals {
         reporter = HealthReporter(node: node.node.id)
     }
 
-    /// When `update` must be called again at the latest.
+    /// The deadline for the next call to `update`.
     var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline) }
 
     func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
@@ -72,7 +71,7 @@ final class OwnProposals {
         reporter.observe(verdict, on: backend, at: .now())
     }
 
-    /// To be called after every event and from time to time.
+    /// Sends this node's reports and makes the proposals that are due. Call after every event and periodically.
     func update() {
         guard let view = view.current else { return }
         publishReport(view, at: .now())
@@ -90,7 +89,7 @@ final class OwnProposals {
         }
         if view.raft.applied != applied { reporter.stateHasChanged = true }
         applied = view.raft.applied
-        // The reporter itself waits for an answer before it says the same again.
+        // Health reports need no in-flight tracking here, because the reporter itself waits before it repeats a report.
         if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
             propose(.reportHealth(report), OwnProposals.timeout) {}
         }
@@ -104,7 +103,8 @@ final class OwnProposals {
         if reportPace.takes(report, at: now) { publishInfo(report.encoded()) }
     }
 
-    /// At once when it has changed or somebody may not have heard it, and from time to time, as a note may be lost.
+    /// Sends the report extension to all connected peers: immediately if it has changed or a peer has reconnected, and
+    /// periodically because messages can be lost.
     private func publishSupplement(_ view: ClusterView, at now: Instant) {
         let facts = serving.supplement.current
         let opened = view.openedConnections
@@ -160,7 +160,8 @@ final class OwnProposals {
         state.configuration == nil && (seed?.need?.level ?? .released) <= state.level
     }
 
-    /// For the first configuration; later ones raise it when they are applied.
+    /// Returns the command that raises the feature level for the seed configuration, if that needs a higher level.
+    /// Later configurations raise the level when they are applied.
     private func raiseLevel(_ state: ClusterState) -> Command? {
         guard state.configuration == nil, let seed, let need = seed.need, state.level < need.level else { return nil }
         let strangers = membersBelow(need.level)
@@ -178,7 +179,7 @@ final class OwnProposals {
 
     private func countLeases(_ view: ClusterView, at now: Instant) {
         guard view.raft.role == .leader else { return leases.follow() }
-        // The last report of a node that died would renew for ever.
+        // Ignore old reports, or the last report of a dead node would renew its registrations forever.
         let fresh = view.sightings.values.lazy.filter { now - $0.at <= RecentRenewals.span }
         let heard = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
         leases.lead(in: view.raft.term, view.state.registrations, renewed: heard, now: now)
@@ -189,7 +190,7 @@ final class OwnProposals {
         return expired.isEmpty ? nil : .expireRegistrations(expired, at: .now())
     }
 
-    /// Only where clients speak TLS.
+    /// Returns the command that rotates the session ticket keys, if a rotation is due and a listener uses TLS.
     private func rotateTicketKeys(_ view: ClusterView) -> Command? {
         guard view.state.ticketKeys.isDue(at: .now()),
             serving.configuration?.listeners.contains(where: { $0.tls != nil }) == true
@@ -197,7 +198,8 @@ final class OwnProposals {
         return .rotateTicketKeys(TicketKeyring.Entry(key: .random(), at: .now()))
     }
 
-    /// Only where an upstream has none of its own.
+    /// Returns the command that stores a cluster-wide secret for sticky sessions, if an upstream needs one and has no
+    /// secret of its own.
     private func makeStickySecret(_ state: ClusterState) -> Command? {
         guard state.stickySecret == nil, state.level >= .second,
             serving.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
@@ -212,7 +214,8 @@ final class OwnProposals {
     }
 }
 
-/// Written by the control thread, cleared by whichever thread ends a proposal.
+/// The kinds of proposal that are in flight. The control thread inserts a kind, and the thread that completes the
+/// proposal removes it.
 private final class PendingKinds: Sendable {
     private let kinds = Mutex<Set<OwnProposals.Kind>>([])
 

@@ -3,10 +3,12 @@ import Posix
 import Raft
 import Synchronization
 
-/// Proposes the node's own commands. No operator waits for these, so one that the log cannot hold becomes a problem in the status.
+/// Submits the node's automatic proposals to Raft. No operator waits for their result, so a command that exceeds a
+/// limit of the log is reported as a problem in the status.
 final class Proposer: Sendable {
     private static let subject = "change beyond a limit"
-    /// A command that is still wanted is proposed again within this time.
+    /// How long a rejected command is reported as a problem. A command that is still needed is proposed again within
+    /// this time, which renews the problem.
     private static let problemLifetime = Nanoseconds.seconds(60)
 
     private let raft: RaftNode<ClusterHost>
@@ -25,7 +27,7 @@ final class Proposer: Sendable {
         }
     }
 
-    /// To be called from time to time.
+    /// Clears the reported problem once it has expired. Call periodically.
     func update() {
         problemExpiry.withLock { expiry in
             guard let end = expiry, end <= .now() else { return }

@@ -3,19 +3,19 @@ import Posix
 import Raft
 import Synchronization
 
-/// Decides, while this node leads, how many backends the upstreams ask for, and runs the hook once for each decision.
-/// Confined to the control thread.
+/// Decides on the leader how many backends each upstream needs, and runs the scaling hook for each decision. Confined
+/// to the control thread.
 ///
-/// A decision and what came of its hook are replicated. A new leader so knows both. Where it finds a decision of a former
-/// leader whose hook nobody reported on, it waits for as long as that hook may run, and then runs it: better twice than
-/// never, and a hook is told the number of its decision.
+/// Decisions and hook results are replicated, so a new leader knows both. If it finds an earlier leader's decision
+/// without a hook result, it waits for the hook's timeout and then runs the hook. Hooks thus run at least once, and
+/// receive the decision's number to detect duplicates.
 final class ScalingKeeper {
     private static let timeout = Nanoseconds.seconds(2)
     private static let interval = Nanoseconds.milliseconds(500)
-    /// For a former leader's report on its hook to arrive.
+    /// The additional time to wait for a previous leader's hook result to arrive.
     private static let grace = Nanoseconds.seconds(5)
 
-    /// A hook under way, or one whose end is not yet replicated.
+    /// A scaling hook that is running, or whose result is not yet replicated.
     private struct Duty {
         let upstream: String
         let number: UInt64
@@ -41,7 +41,7 @@ final class ScalingKeeper {
         self.propose = propose
     }
 
-    /// To be called after every event and from time to time.
+    /// Polls the running hook and, on the leader, makes scaling decisions. Call after every event and periodically.
     func update() {
         guard let view = services.view.current else { return }
         let now = Instant.now()
@@ -103,7 +103,8 @@ final class ScalingKeeper {
         }
     }
 
-    /// Waits for the hook, and then until the others know of it. Also without leading: the hook was begun here.
+    /// Polls the running hook, then proposes its result until that is replicated. This continues after a loss of
+    /// leadership, because only this node knows the result.
     private func attend(_ view: ClusterView, at now: Instant) {
         guard var duty else { return }
         if let run = duty.run, let end = run.poll(at: now) {
@@ -147,7 +148,7 @@ final class ScalingKeeper {
     }
 }
 
-/// Upstreams with a proposal under way; cleared by whichever thread ends it.
+/// The upstreams that have a scaling proposal in flight. The thread that completes a proposal removes its upstream.
 private final class PendingNames: Sendable {
     private let names = Mutex<Set<String>>([])
 

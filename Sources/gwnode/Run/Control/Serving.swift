@@ -5,43 +5,43 @@ import Raft
 import Synchronization
 import TLS
 
-/// What this node serves at the moment: the configuration as parsed, what it knows of the backends itself, and the
-/// counters behind the routing tables. Shared by the control thread, which changes it, and the admin API.
+/// The state behind this node's routing tables: the parsed configuration, the local health verdicts, and the runtime
+/// counters. The control thread updates it, and the admin API reads it.
 final class Serving: Sendable {
     struct State: ~Copyable {
         var configuration: GatewayConfiguration?
-        /// What backends are reached with.
+        /// The TLS contexts for connections to backends.
         var securities = BackendSecurities.none
         var consumers = ConsumerDirectory.none
         var cacheNodes = CacheNodes.none
-        /// What is wrong with the files of this node, for the operator.
+        /// Descriptions of this node's unusable certificate and key files, for the operator.
         var problems: [String] = []
-        /// The first of them over which this process helps itself with what files held before; another could not.
+        /// The first file problem that this process works around by using the file's previous contents. A new process
+        /// could not do that, so this blocks upgrades.
         var bridged: String?
-        /// When all files of certificates were read anew last, changed or not.
+        /// The time of the last forced reload of all certificate files.
         var certificatesReadAt = Instant.zero
-        /// Of the certificates in force.
         var certificateEnds: [CertificateEnd] = []
-        /// How listeners are served.
+        /// The listener settings that the workers currently use.
         var settings = ListenerSettingsPlan()
-        /// Of this node's own checks.
+        /// The verdicts of this node's own health checks.
         var verdicts: [BackendKey: HealthVerdict] = [:]
         var registry: RuntimeRegistry
         var generation: UInt64 = 0
-        /// Of the newest table.
+        /// The backend availability from which the newest routing table was built.
         var availability = BackendAvailability()
-        /// What counts of the backends of the newest table, in the order of the configuration.
+        /// The runtime counters of the backends in the newest routing table, in configuration order.
         var runtimes: [(backend: BackendKey, counts: BackendRuntime)] = []
     }
 
     private let state: Mutex<State>
 
-    /// What moves the bytes; not `auto`.
+    /// The I/O engine that the workers use. It is already resolved, so never `auto`.
     let engine: EngineChoice
-    /// What this node tells the others beside its report.
+    /// The additional state that this node sends to its peers alongside its report.
     let supplement = OwnSupplement(pid: getpid())
 
-    /// `firstStep` is where this node's round robin begins.
+    /// - Parameter firstStep: The position at which this node's round robin starts.
     init(firstStep: Int, workers: Int, engine: EngineChoice) {
         self.engine = engine
         state = Mutex(State(registry: RuntimeRegistry(firstStep: firstStep, workers: workers)))
@@ -51,16 +51,16 @@ final class Serving: Sendable {
 
     var configuration: GatewayConfiguration? { state.withLock { $0.configuration } }
 
-    /// What is wrong with the files of this node.
+    /// Descriptions of this node's unusable certificate and key files.
     var problems: [String] { state.withLock { $0.problems } }
 
     var certificateEnds: [CertificateEnd] { state.withLock { $0.certificateEnds } }
 
-    /// Requests under way at this node's backends, without the idle ones.
+    /// The number of in-flight requests from this node to each backend. Idle backends are omitted.
     var activeRequests: [BackendKey: Int] {
         state.withLock { state in
             var counts: [BackendKey: Int] = [:]
-            // Of thousands there are mostly none: only these are copied.
+            // There may be thousands of backends, most of them idle, so copy only the keys of the active ones.
             for index in state.runtimes.indices {
                 let count = state.runtimes[index].counts.counters.pointee.activeRequests.load(ordering: .relaxed)
                 if count > 0 { counts[state.runtimes[index].backend] = count }
@@ -69,12 +69,12 @@ final class Serving: Sendable {
         }
     }
 
-    /// A probe has seen the backend answer: what traffic had against it is over.
+    /// Clears a backend's passive health failures, because an active health check has succeeded.
     func readmit(_ backend: BackendKey) {
         state.withLock { $0.registry.runtime(backend)?.counters.pointee.readmit() }
     }
 
-    /// What this node itself sees of each backend.
+    /// Returns this node's own health verdict and passive health state for each backend.
     func localBackends(at now: Instant) -> [BackendKey: StatusSources.LocalBackend] {
         state.withLock { state in
             var backends: [BackendKey: StatusSources.LocalBackend] = [:]
@@ -86,7 +86,7 @@ final class Serving: Sendable {
         }
     }
 
-    /// Those that this node leaves alone because of how they answer.
+    /// Returns the backends that outlier detection has ejected on this node.
     func ejectedBackends(at now: Instant) -> [BackendKey] {
         state.withLock { state in
             state.runtimes.indices
@@ -95,14 +95,13 @@ final class Serving: Sendable {
         }
     }
 
-    /// Requests that wait at this node, by upstream.
+    /// The request queues on this node, by upstream.
     var queues: [UpstreamQueue] {
         state.withLock { state in
             (state.configuration?.upstreams ?? []).compactMap { state.registry.queue(of: $0) }
         }
     }
 
-    /// What this node has counted of each backend.
     func backendCounts(at now: Instant) -> [BackendKey: NodeMetrics.BackendCount] {
         state.withLock { state in
             var counts: [BackendKey: NodeMetrics.BackendCount] = [:]
@@ -114,7 +113,7 @@ final class Serving: Sendable {
         }
     }
 
-    /// What this node has counted of each upstream, in the order of the configuration.
+    /// This node's statistics for each upstream, in configuration order.
     var upstreamMeasures: [(name: String, measures: UpstreamMeasures)] {
         state.withLock { state in
             (state.configuration?.upstreams ?? []).compactMap { upstream in
@@ -123,7 +122,7 @@ final class Serving: Sendable {
         }
     }
 
-    /// The same of each route.
+    /// This node's statistics for each route, in configuration order.
     var routeMeasures: [(label: String, measures: RouteMeasures)] {
         state.withLock { state in
             (state.configuration?.routes ?? []).compactMap { route in
@@ -133,14 +132,14 @@ final class Serving: Sendable {
         }
     }
 
-    /// How many requests each rate limit has refused here, or would have.
+    /// The number of requests that each rate limit has refused on this node, or would have refused in dry-run mode.
     var limitRefusals: [(limit: RateLimit, refused: UInt64)] {
         state.withLock { state in
             (state.configuration?.rateLimits ?? []).map { ($0, state.registry.refusals(limit: $0.name)) }
         }
     }
 
-    /// For workers that have nothing to serve yet.
+    /// Returns a routing table without routes, for workers that start before there is a configuration.
     func emptyTable() -> RoutingTable {
         state.withLock { state in
             RoutingTable(
@@ -150,8 +149,8 @@ final class Serving: Sendable {
         }
     }
 
-    /// A new routing table, when the configuration or the set of usable backends is another than that of the newest
-    /// one; otherwise nil.
+    /// Builds a new routing table if the configuration or the set of usable backends has changed. Returns nil
+    /// otherwise.
     func nextTable(
         records: [BackendKey: BackendRecord], hasQuorum: Bool, configurationHasChanged: Bool, oldestAdopted: UInt64
     ) -> RoutingTable? {

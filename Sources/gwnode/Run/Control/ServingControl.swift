@@ -3,7 +3,8 @@ import Glibc
 import Posix
 import Raft
 
-/// Keeps workers, prober and virtual addresses in step with the replicated state. Confined to the control thread.
+/// Keeps the workers, the health prober and the virtual addresses in sync with the replicated state. Confined to the
+/// control thread.
 final class ServingControl {
     private let node: NodeConfiguration
     private let view: SharedClusterView
@@ -14,29 +15,32 @@ final class ServingControl {
     private let issuerKeys: IssuerKeyKeeper
     private let neighbours: CacheNeighbours
     private let lastKnown: LastKnownConfiguration
-    /// What the newest routing table was judged by; nil when this node has come to another verdict since.
+    /// The Raft state from which the newest routing table was computed. Nil if a local health verdict has changed since
+    /// then.
     private var judged: (applied: LogIndex, recorded: LogIndex, hasQuorum: Bool)?
-    /// What is in force and not yet kept. Many changes in a row are kept once: each costs an fsync, for which the
-    /// write-ahead log would have to wait.
+    /// The text of the current configuration, if it has not been saved to disk yet. Rapid changes are coalesced,
+    /// because each save costs an fsync that would delay the write-ahead log.
     private var unsaved: String?
     private var nextSave = Instant.zero
     private static let savePause = Nanoseconds.seconds(1)
-    /// Runs on the consensus thread.
+    /// Passes the virtual addresses and listener ports on to the consensus thread.
     private let configureVirtualIP: (_ addresses: [IPAddress], _ ports: [UInt16]) -> Void
     private let adopted: (GatewayConfiguration) -> Void
 
-    /// The configuration as its file has it.
+    /// The configuration as written in the gateway file, without resolved names and registered backends.
     private var base: GatewayConfiguration?
     private var servedRegistrations = Registrations()
     private var servedSecret: String?
     private var servedNames = NamedBackends()
     private var servedConsumers = Consumers()
-    /// How many purges the cache has seen; nil before the first look.
+    /// The number of cache purges already applied to the local cache. Nil before the first update.
     private var seenPurges: UInt64?
     private var servedChallenge: ACMEChallenge?
-    /// The configuration that was read last, good or not. Its revision may be one that was never committed.
+    /// The configuration record that was parsed last, whether or not it was valid. Its revision may never have been
+    /// committed.
     private var seenRecord: ConfigurationRecord?
-    /// Of many configurations in a row only some are read, and always the last one.
+    /// The earliest time for parsing the next configuration. In a rapid series of revisions some are skipped, but never
+    /// the last one.
     private var nextReading = Instant.zero
     private var waitsToRead = false
     private var waitsForQuorumUntil = Instant.zero
@@ -82,7 +86,8 @@ final class ServingControl {
         lastKnown = LastKnownConfiguration(dataDirectory: node.dataDirectory)
     }
 
-    /// After an upgrade, the node serves once it knows that it is a member, or after a short time.
+    /// Delays serving after an upgrade until the node sees a quorum, which confirms its membership, or until a short
+    /// timeout.
     func waitForQuorum() { waitsForQuorumUntil = .now() + Self.quorumPatience }
 
     func note(_ verdict: HealthVerdict, on backend: BackendKey) {
@@ -91,13 +96,14 @@ final class ServingControl {
         judged = nil
     }
 
-    /// Reads all certificates anew, changed or not.
+    /// Reloads all certificate files, whether or not they have changed.
     func reloadCertificates() {
         let now = Instant.now()
         security.reload()
         upstreamSecurity.reload()
         closeUnsecured()
-        // Connections to backends begin with them from now on; the idle ones that began otherwise are closed.
+        // New backend connections use the reloaded certificates, and idle connections that used the old ones are
+        // closed.
         if let base { serve(base) }
         certificates.look(at: security, upstreamSecurity)
         serving.withState { $0.certificatesReadAt = now }
@@ -113,13 +119,14 @@ final class ServingControl {
         }
     }
 
-    /// To be called after every event and from time to time.
+    /// Applies the latest cluster view to the data plane. Call after every event and periodically.
     func update() {
         guard let view = view.current, let served = view.served else { return }
         issuerKeys.update(view)
         if view.raft.hasQuorum { waitsForQuorumUntil = .zero }
         if Instant.now() < waitsForQuorumUntil { return }
-        // A listener that the configuration opens needs these for its first handshake.
+        // Apply certificates and ticket keys before the configuration, because a new listener needs them for its first
+        // handshake.
         adopt(served.certificates)
         security.adopt(served.ticketKeys)
         if let record = served.configuration, record != seenRecord {
@@ -145,12 +152,14 @@ final class ServingControl {
 
     private func purge(_ purges: CachePurges) {
         if seenPurges == purges.count { return }
-        // What came before the first word of the cluster may have been purged since.
+        // On the first update, purge everything: responses cached before the cluster's state was known may have been
+        // purged since.
         workers.cache.carryOut(seenPurges.map { purges.behind($0) } ?? [.all], count: purges.count)
         seenPurges = purges.count
     }
 
-    /// True when routes have to know.
+    /// Stores the cache peers. Returns true if they have changed and a route uses the cache, so that a new routing
+    /// table is needed.
     private func adopt(_ nodes: CacheNodes) -> Bool {
         serving.withState { state in
             guard nodes != state.cacheNodes else { return false }
@@ -159,7 +168,7 @@ final class ServingControl {
         }
     }
 
-    /// What the cluster got by itself, and what it shows to get more.
+    /// Applies the cluster's ACME certificates and the pending ACME challenge.
     private func adopt(_ state: ManagedCertificates) {
         if managed.update(state, encryption.key) {
             security.adopt(managed)
@@ -173,7 +182,7 @@ final class ServingControl {
         serving.supplement.change { $0.challenge = challenge?.mark ?? 0 }
     }
 
-    /// To be called once, after the last `update`.
+    /// Saves pending changes to disk. Call once, after the last `update`.
     func end() { save() }
 
     private func save() {
@@ -184,7 +193,7 @@ final class ServingControl {
         nextSave = .now() + Self.savePause
     }
 
-    /// When `update` must be called again at the latest.
+    /// The deadline for the next call to `update`.
     var nextDeadline: Instant {
         let begin = waitsForQuorumUntil > .now() ? waitsForQuorumUntil : .distantFuture
         return min(waitsToRead ? nextReading : .distantFuture, begin)
@@ -229,7 +238,7 @@ final class ServingControl {
         configureVirtualIP(configuration.virtualAddresses, configuration.listeners.map(\.port))
     }
 
-    /// Serves what the file says, with the backends behind names and those that registered themselves.
+    /// Serves `base`, extended with the backends from DNS names and self-registration.
     private func serve(_ base: GatewayConfiguration) {
         guard let view = view.current, let served = view.served else { return }
         servedRegistrations = served.registrations
@@ -277,7 +286,8 @@ final class ServingControl {
         for endpoint in plan.endpoints where openListeners[endpoint] == nil { open(endpoint) }
     }
 
-    /// What can not be secured as it has to be does not go on as it was before.
+    /// Closes the listeners that can no longer serve TLS as configured, so that they do not continue with their old
+    /// settings.
     private func closeUnsecured() {
         for (endpoint, id) in openListeners where security.plan.settings(at: endpoint.address) == nil {
             workers.removeListener(id)

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Synchronization
 
-/// The renewals of late, noted by the admin thread and told by the control thread.
+/// The recent renewals of backend registrations. The admin thread records them, and the control thread reports them to
+/// the leader.
 final class SharedRenewals: Sendable {
     private let recent = Mutex(RecentRenewals())
 

@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// All nodes purge their caches when they apply the entry.
+/// Cache purges go through the Raft log, and each node purges its cache when it applies the entry.
 extension NodeServices {
     func purgeCache(
         _ change: CachePurgeChange, _ completion: @escaping AdminServices.Completion<Void>

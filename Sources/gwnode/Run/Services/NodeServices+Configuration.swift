@@ -1,9 +1,10 @@
 import Gateway
 import Posix
 
-/// What becomes of a gateway file that somebody uploads.
+/// Validates and applies gateway files that are uploaded through the admin API.
 extension NodeServices {
-    /// What speaks against a configuration, and what is allowed but probably not meant.
+    /// The errors that cause a configuration to be rejected, and warnings about settings that are valid but probably
+    /// unintended.
     private struct Findings {
         var objections: [String] = []
         var warnings: [String] = []
@@ -48,7 +49,8 @@ extension NodeServices {
         }
     }
 
-    /// A change is refused only for what it brings in: of what is served already it warns.
+    /// Validates an upload against the running node. Only newly introduced mistakes are errors; those already in the
+    /// current configuration are warnings.
     private func examine(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> Findings {
         let served = serving.configuration
         let certificates = configuration.certificateFindings(replacing: served)
@@ -63,7 +65,8 @@ extension NodeServices {
                 + paths.known.map(\.description))
     }
 
-    /// Those that the upload brings in, and those that are served already.
+    /// Returns the route paths that probably do not mean what the author intended, split into new ones and those
+    /// already in the current configuration.
     private func misreadPaths(
         of configuration: GatewayConfiguration, _ upload: ConfigurationUpload
     ) -> (new: [ConfigurationProblem], known: [ConfigurationProblem]) {

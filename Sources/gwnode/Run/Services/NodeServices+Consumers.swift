@@ -1,7 +1,7 @@
 import Gateway
 import Posix
 
-/// Consumers count on all nodes as soon as the cluster has agreed on them.
+/// Changes to consumers go through the Raft log, and take effect on all nodes as soon as they are committed.
 extension NodeServices {
     func changeConsumer(_ change: ConsumerChange, _ completion: @escaping AdminServices.Completion<Void>) {
         let need = LevelNeed(level: .second, what: "a consumer")

@@ -4,10 +4,11 @@ import Glibc
 import Posix
 import Synchronization
 
-/// The gateway file as this node found it when it started. It seeds the first configuration of a cluster and nothing else,
-/// which surprises whoever edits it and starts the node again.
+/// Warns if the gateway file, as read at startup, was edited but never applied. The file only seeds a cluster's first
+/// configuration, which surprises operators who edit it and restart the node.
 package final class GatewayFileAtStart: Sendable {
-    /// Before the first judgement, the node has to know the cluster's configuration, not only what it had on its disk.
+    /// The number of checks before the first comparison. This gives the node time to learn the cluster's current
+    /// configuration rather than the one on its disk.
     private static let steadyLooks = 3
 
     private struct State {
@@ -20,7 +21,7 @@ package final class GatewayFileAtStart: Sendable {
     private let editedAt: WallTime
     private let state = Mutex(State())
 
-    /// Nil where the node file names none, or it can not be read.
+    /// Reads the gateway file. Returns nil if the node file names none or the file cannot be read.
     init?(path: String?) {
         var status = stat()
         guard let path, let source = try? File.readConfiguration(path, allowsPipes: false), stat(path, &status) == 0
@@ -31,7 +32,8 @@ package final class GatewayFileAtStart: Sendable {
             millisecondsSince1970: Int64(status.st_mtim.tv_sec) * 1000 + Int64(status.st_mtim.tv_nsec) / 1_000_000)
     }
 
-    /// To be called about once a second while a quorum is there.
+    /// Compares the gateway file with the current configuration, once per revision. Call about once per second while
+    /// there is a quorum.
     func compare(with record: ConfigurationRecord, _ supplement: OwnSupplement) {
         let isDue = state.withLock { state in
             state.looks += 1
@@ -49,7 +51,8 @@ package final class GatewayFileAtStart: Sendable {
             "gateway file", .warning, what: what, effect: "the edits have no effect yet", command: command)
     }
 
-    /// Whether the text was written after the one in force, and says something else. An older one was only replaced.
+    /// Returns whether the file was edited after the current configuration was applied, and differs from it. An older
+    /// file has simply been superseded.
     package static func isForgotten(_ source: [UInt8], editedAt: WallTime, _ record: ConfigurationRecord) -> Bool {
         record.at < editedAt && !record.source.utf8.elementsEqual(source)
     }

@@ -1,12 +1,14 @@
 import Gateway
 
-/// The key space, read and changed through the consensus thread, which alone has it.
+/// The admin services for the key-value store. All reads and writes go through the consensus thread, which owns the
+/// store.
 extension NodeServices {
     var keyServices: AdminServices.Keys {
         AdminServices.Keys(
             read: { key, consistency, completion in read(consistency, { $0.state.keys.records[key] }, completion) },
             list: { prefix, consistency, completion in
-                // The copy is taken there and searched here: the consensus thread has no time for it.
+                // The consensus thread only takes a copy of the store. The search runs on the control thread, because
+                // it could delay a heartbeat.
                 read(consistency, { $0.state.keys }) { result in
                     if !control({ completion(result.map { $0.listing(prefix: prefix) }) }) {
                         completion(.failure(.overloaded))

@@ -2,9 +2,9 @@ import Gateway
 import Posix
 import Raft
 
-/// The feature level rises when an operator's change needs it, and every member knows it.
+/// Raises the cluster's feature level when an operator's change requires it and every member supports the new level.
 extension NodeServices {
-    /// Proposes `command` once the cluster's level is that of its `needs`.
+    /// Proposes `command`, after first raising the cluster's feature level to the highest of `needs` if necessary.
     func propose(
         _ command: Command, needing needs: [LevelNeed?], by author: String,
         _ completion: @escaping AdminServices.Completion<Outcome>
@@ -14,7 +14,7 @@ extension NodeServices {
         guard let need = highest, view?.state.level ?? .released < need.level else {
             return propose(command, completion)
         }
-        // The level never falls, so it must not rise for a command that is refused anyway.
+        // The feature level can never be lowered, so do not raise it for a command that would be rejected anyway.
         do throws(DecodingFault) { try raft.check(command.encoded()) } catch {
             return completion(.failure(.refused(.beyondLimit(error))))
         }

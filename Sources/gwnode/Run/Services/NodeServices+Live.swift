@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension NodeServices {
-    /// What watchers of this node are told. Asks no other node.
+    /// Returns the data for the admin API's live stream. It is built from local state, without contacting other nodes.
     func live() -> LiveView {
         let view = view.current
         let sources = sources(of: view, isStale: true)
@@ -11,8 +11,10 @@ extension NodeServices {
             history: liveBoard.history, journal: view?.state.journal ?? Journal())
     }
 
-    /// To be called after every event and from time to time, on the control thread. True when a sample was taken.
-    /// - Parameter hasNews: more has changed since the last call than the time.
+    /// Samples the live statistics if a sample is due. Call on the control thread after every event and periodically.
+    ///
+    /// - Parameter hasChanges: Whether anything other than the time has changed since the last call.
+    /// - Returns: True if a sample was taken.
     func updateLive(hasNews: Bool) -> Bool {
         if hasNews { liveBoard.noteNews() }
         guard Instant.now() >= liveBoard.nextDeadline else { return false }
@@ -24,7 +26,7 @@ extension NodeServices {
         let busyKeys = limiter.busy.report(at: .now())
         serving.supplement.change { $0.busyKeys = busyKeys }
         compareGatewayFile()
-        // Seen here from time to time, a problem has its beginning although nobody asks.
+        // Evaluate problems periodically, so that their start times are recorded even if nobody requests the status.
         let isToJudge = liveBoard.beginsJudgement()
         let sources = sources(of: view.current, isStale: true, seesBackends: isToJudge)
         if isToJudge { _ = sources.judge() }

@@ -2,8 +2,8 @@ import Gateway
 import Posix
 import Raft
 
-/// Members and leadership. Wishes go through the log like any other change, so that they reach the leader from any
-/// node, also where the admin API of the others is out of reach.
+/// The admin services for membership and leadership. Requests go through the Raft log like any other change, so they
+/// reach the leader from any node, even if the leader's admin API is unreachable.
 extension NodeServices {
     func changeMember(_ change: MemberChange, _ completion: @escaping AdminServices.Completion<Void>) {
         if let objection = MemberDirectory(of: view.current, node).objection(to: change.wish) {

@@ -3,7 +3,7 @@ import Posix
 import Raft
 
 extension NodeServices {
-    /// What this node can be measured by now. Asks no other node, so it answers without a quorum too.
+    /// Returns this node's current metrics. No other node is contacted, so this works without a quorum.
     func metrics() -> NodeMetrics {
         let view = view.current
         var metrics = NodeMetrics(

@@ -2,8 +2,8 @@ import Gateway
 import Posix
 import Raft
 
-/// Backends that register themselves. What is new goes through the log; a renewal only to the leader, with this
-/// node's next reports.
+/// The admin services for self-registering backends. New and changed registrations go through the Raft log. Renewals
+/// are only sent to the leader, in this node's next reports.
 extension NodeServices {
     var registrationServices: AdminServices.Registering {
         AdminServices.Registering(put: register, remove: deregister)

@@ -3,7 +3,8 @@ import Posix
 import Raft
 
 extension NodeServices {
-    /// The state is taken on the consensus thread and made into bytes on the control thread.
+    /// Creates a backup of the replicated state. The consensus thread copies the state, and the control thread encodes
+    /// it.
     func snapshot(
         _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<SnapshotArchive>
     ) {
@@ -19,7 +20,8 @@ extension NodeServices {
                 }
             }
         case .stale:
-            // Without a quorum, the node may not have heard of the last commits. As for `force-new-cluster`, its whole log counts.
+            // Without a quorum, the node may not know of the latest commits. Include its entire log, as
+            // `force-new-cluster` does.
             let isQueued = raft.inspect { host, status, unapplied in
                 finish(host.log, status.hasQuorum ? unapplied.filter { $0.index <= status.commit } : unapplied)
             }

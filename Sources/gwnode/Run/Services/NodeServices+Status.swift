@@ -2,12 +2,14 @@ import Gateway
 import Posix
 import Raft
 
-/// The status as this node knows it, confirmed by a quorum unless an old one will do.
+/// Builds the cluster status from this node's view. A quorum confirms the view unless the caller accepts stale data.
 extension NodeServices {
-    /// Well over an election: who asks during one gets the answer after it.
+    /// The timeout for confirming the status with a quorum. It is well above the duration of an election, so a request
+    /// made during an election succeeds afterwards.
     private static let statusTimeout = Nanoseconds.milliseconds(500)
 
-    /// A status that no quorum confirms says so: `quorum` is false and `stale` is true.
+    /// Completes with the cluster status. If a quorum cannot confirm a linearizable read, the status has `quorum` false
+    /// and `stale` true.
     func status(
         _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<StatusDocument>
     ) {
@@ -20,7 +22,7 @@ extension NodeServices {
                 case .failure:
                     onControlThread(completion) { unconfirmed() }
                 case .success:
-                    // The barrier is answered before its turn publishes a view, so one more turn has to pass.
+                    // The read barrier completes before its turn publishes a new view, so wait for one more turn.
                     let isComing = raft.perform { _ in onControlThread(completion) { document(isStale: false) } }
                     if !isComing { onControlThread(completion) { unconfirmed() } }
                 }
@@ -28,7 +30,7 @@ extension NodeServices {
         }
     }
 
-    /// The consensus thread has no time to make documents.
+    /// Builds the status document on the control thread, because that would take too long on the consensus thread.
     private func onControlThread(
         _ completion: @escaping AdminServices.Completion<StatusDocument>,
         _ make: @escaping @Sendable () -> StatusDocument
@@ -48,7 +50,8 @@ extension NodeServices {
         sources(of: view.current, isStale: isStale).document()
     }
 
-    /// What this node knows now, for the status and for metrics. Its own sight of each backend can be left out.
+    /// Collects this node's current data for the status and for metrics. The local health state of each backend is
+    /// omitted unless `includesLocalBackends` is set.
     func sources(of view: ClusterView?, isStale: Bool, seesBackends: Bool = true) -> StatusSources {
         let now = Instant.now()
         var sources = StatusSources(

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Raft
 
-/// What the admin API asks of this node. Everything here may be called from any thread.
+/// Implements the operations that the admin API performs on this node. All methods may be called from any thread.
 struct NodeServices: Sendable {
     private static let writeTimeout = Nanoseconds.seconds(5)
     private static let readTimeout = Nanoseconds.seconds(2)
@@ -13,15 +13,15 @@ struct NodeServices: Sendable {
     let serving: Serving
     let liveBoard: LiveBoard
     let raft: RaftNode<ClusterHost>
-    /// Runs a body on the control thread; false when too much waits there.
+    /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
     let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
-    /// What the workers have done.
+    /// Returns the workers' aggregated statistics.
     let statistics: @Sendable () -> ProxyStatistics
     let renewals: SharedRenewals
     let upgrades: UpgradeDesk
     let limiter: RateLimiter
     let startedAt = WallTime.now()
-    /// Of what this node has called a problem.
+    /// The time at which this node first saw each of the current problems.
     let beginnings = ProblemBeginnings()
     private let gatewayFile: GatewayFileAtStart?
 
@@ -45,7 +45,8 @@ struct NodeServices: Sendable {
         gatewayFile = GatewayFileAtStart(path: node.gatewayFile)
     }
 
-    /// To be called about once a second, on the control thread.
+    /// Checks whether the gateway file on disk has edits that were never applied. Call about once per second on the
+    /// control thread.
     func compareGatewayFile() {
         guard let gatewayFile, let view = view.current, view.raft.hasQuorum, let record = view.state.configuration
         else {
@@ -82,7 +83,7 @@ struct NodeServices: Sendable {
         switch consistency {
         case .stale: completion(.success(view.current?.shown.state ?? ClusterState()))
         case .linearizable:
-            // What is made of it, a whole configuration perhaps, would take the consensus thread too long.
+            // The completion may process an entire configuration, which would take too long on the consensus thread.
             read(.linearizable, { $0.state.cluster }) { result in
                 if !control({ completion(result) }) {
                     completion(.failure(.overloaded))
@@ -91,7 +92,7 @@ struct NodeServices: Sendable {
         }
     }
 
-    /// What the host has, on the consensus thread; for a linearizable read when it is new enough.
+    /// Runs `body` on the applied state, on the consensus thread. A linearizable read first waits for a read barrier.
     func read<Value>(
         _ consistency: AdminServices.Consistency, _ body: @escaping @Sendable (AppliedLog) -> Value,
         _ completion: @escaping AdminServices.Completion<Value>
@@ -136,7 +137,8 @@ struct NodeServices: Sendable {
     }
 
     func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<Outcome>) {
-        // The admin thread begins all changes of keys together, at the end of its turn. Others come from any thread.
+        // The admin thread flushes its key changes as one batch at the end of its turn. Other changes can come from any
+        // thread, so they are flushed immediately.
         let isLast =
             switch change {
             case .key: false

@@ -4,15 +4,16 @@ import Posix
 import Raft
 import VirtualIP
 
-/// This process takes the place of another one of the node.
+/// The new process's side of an upgrade, in which this process takes over from the old one.
 extension GatewayNode {
     private static let pauseMilliseconds: Int32 = 2
-    /// What it serves well before the former process may forget what it keeps for another try.
+    /// How long the new process must serve before the old process may discard the state that it keeps for a rollback.
     private static let provingTime = UpgradeSequence.Limit.proving / 2
-    /// For certificates that are just being renewed. Then it is better to serve the other listeners than none.
+    /// The time to wait for certificates that are just being renewed. After that, serving the other listeners is better
+    /// than serving none.
     private static let renewalPatience = UpgradeSequence.Limit.switching / 2
 
-    /// Tells the former process how this one does, and takes the connections of clients from it, on a thread of its own.
+    /// Starts the thread that reports this process's progress to the old process and receives its client connections.
     func takeOver(from oldProcess: OldProcess, _ passed: PassedNode) throws(StartFailure) {
         let thread = try StartFailure.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
@@ -26,12 +27,13 @@ extension GatewayNode {
         thread.detach()
     }
 
-    /// Whether it does what the former process did: it is a member of the cluster, and serves on the same listeners. The
-    /// former process does not wait for that for ever.
+    /// Returns whether this process has fully replaced the old one: it sees a quorum if the old process did, and it
+    /// serves the same listeners. The old process waits only a limited time for this.
     private func servesWell(_ passed: PassedNode, renewalsUntil patience: Instant) -> Bool {
         guard let raft = view.current?.raft, raft.hasQuorum || !passed.hadQuorum else { return false }
         var missing = workers.inherited
-        // Who does not lead any more has no use for what only the leader listens on, or who was lent it.
+        // A node that is no longer the leader does not need listeners on virtual addresses, except those that it has
+        // borrowed.
         let virtual = Set(serving.configuration?.virtualAddresses ?? [])
         let lent = Set(raft.borrowed?.rights.map(IPAddress.init) ?? [])
         if raft.role != .leader { missing = missing.filter { !virtual.subtracting(lent).contains($0.ip) } }
@@ -54,7 +56,7 @@ extension GatewayNode {
                 prove(to: oldProcess)
             }
         }
-        // A former process that was killed leaves this one alone.
+        // The old process has ended, perhaps because it was killed, so no rollback is possible any more.
         if !isProven { prove(to: oldProcess) }
     }
 

@@ -5,17 +5,16 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// Another process of the node takes the place of this one.
+/// The old process's side of an upgrade, in which a new process takes over from this one.
 extension GatewayNode {
     private static let readingLimit = Nanoseconds.seconds(10)
 
-    /// How far that is.
     enum Replacement: Equatable, Sendable {
         case none
         case underWay
-        /// The other process does well, and this one only serves what could not go along.
+        /// The new process has taken over, and this process has finished the connections that could not move.
         case done
-        /// No process does well.
+        /// The upgrade failed, and no process could take over.
         case failed(String)
     }
 
@@ -28,8 +27,8 @@ extension GatewayNode {
 
     var isBeingReplaced: Bool { replacement.withLock { $0 } == .underWay }
 
-    /// Starts the program that lies where that of this process lay when it began, and lets it take over. `done` is called
-    /// when that has succeeded or failed, on another thread.
+    /// Starts the executable that is now installed at this process's original path, and lets it take over. `done` is
+    /// called when the upgrade has succeeded or failed, possibly on another thread.
     func upgrade(done: @escaping UpgradeDesk.Completion) {
         if let obstacle = obstacleToUpgrade ?? reserve() { return done(.failure(.upgrade(obstacle))) }
         do throws(SystemError) {
@@ -77,8 +76,8 @@ extension GatewayNode {
         }
     }
 
-    /// What this process has in force and a new one could not read. Whoever has just renewed a certificate asks for an upgrade at
-    /// once, so the files are read now.
+    /// Describes a certificate that this process still uses but a new process could not load, or nil if there is none.
+    /// The files are reloaded first, because operators often upgrade right after renewing a certificate.
     private var certificateAtStake: String? {
         let now = Instant.now()
         reloadCertificates()
@@ -91,12 +90,14 @@ extension GatewayNode {
         }
     }
 
-    /// Serves what could not go along until it ends.
+    /// Serves the connections that could not move to the new process until they close.
     private func leave(_ run: UpgradeRun) {
         if let pid = run.newProcessID { ServiceManager().nameMainProcess(pid) }
-        // What is left here ends soon, or is a stream that asks for no backend any more.
+        // Health checks are no longer needed: the remaining requests end soon, or are streams that already have a
+        // backend.
         prober.stop()
-        // The answer to whoever asked for the upgrade has to get out, however soon this process has nothing left to do.
+        // Stay alive for at least a second, so that the response to the upgrade request is sent even if nothing else is
+        // left to do.
         let earliestEnd = Instant.now() + .seconds(1)
         run.passOnTheRest()
         while Instant.now() < earliestEnd { _ = poll(nil, 0, 10) }
@@ -139,8 +140,8 @@ extension GatewayNode {
         return nil
     }
 
-    /// Ends consensus and all that hangs on it, and leaves addresses, listeners and connections as they are. Nil when the
-    /// node fails over it.
+    /// Stops consensus and everything that depends on it, but leaves virtual addresses, listeners and connections in
+    /// place. Returns nil if Raft fails to suspend.
     func suspend() -> SuspendedNode? {
         let hadQuorum = view.current?.raft.hasQuorum ?? false
         let sockets = [raft.descriptors.lock, raft.descriptors.listener, admin.descriptor].map(FileDescriptor.copy)

@@ -2,12 +2,12 @@ import Gateway
 import Glibc
 import Posix
 
-/// The process that is to take this one's place, as this one sees it.
+/// The old process's handle on the new process during an upgrade.
 final class NewProcess {
-    /// The first argument of the program; the node file is the second.
+    /// The internal command that starts a new process. The path of the node file follows as the second argument.
     static let command = "take-over"
 
-    /// What has come from it.
+    /// The result of waiting for a message from the new process.
     enum Word {
         case message(UpgradeMessage)
         case nothing
@@ -18,8 +18,8 @@ final class NewProcess {
     private static let endLimit = Nanoseconds.seconds(5)
 
     private let channel: DescriptorChannel
-    /// Ends as soon as it has started the process proper, which is no child of this one: whoever watches over services
-    /// has to be told when that ends.
+    /// The direct child, which forks the actual new process and exits. The new process must not be a child of this one,
+    /// so that the service manager is notified when it exits.
     private let starter: ChildProcess
     private(set) var pid: pid_t?
     private var process: ProcessHandle?
@@ -49,12 +49,13 @@ final class NewProcess {
         }
     }
 
-    /// The descriptors stay the caller's.
+    /// Sends a message to the new process. The caller keeps ownership of the descriptors.
     func send(_ message: UpgradeMessage, _ descriptors: [Int32] = []) -> Bool {
         channel.send(message.encoded(), descriptors)
     }
 
-    /// How the process ended that has not said who it is.
+    /// Describes how the new process ended. If it never sent its hello, the description uses the launcher's exit
+    /// status.
     var end: String {
         if process != nil { return "the new process ended" }
         let deadline = Instant.now() + .seconds(1)
@@ -68,7 +69,8 @@ final class NewProcess {
         return "the new process does not respond"
     }
 
-    /// Returns when it has ended; false if it does not, so that nothing of it may be given to another.
+    /// Kills the new process and waits for it to exit. Returns false if it does not exit; its resources must then not
+    /// be given to another process.
     func kill() -> Bool {
         if let process {
             process.signal(SIGKILL)

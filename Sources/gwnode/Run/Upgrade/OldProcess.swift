@@ -5,16 +5,16 @@ import Posix
 import Raft
 import VirtualIP
 
-/// The process whose place this one takes, as this one sees it.
+/// The new process's handle on the old process during an upgrade.
 final class OldProcess: Sendable {
-    /// The former process does all of its part within a second or two.
+    /// The timeout for each message from the old process, which normally finishes its part within a second or two.
     private static let patience = Nanoseconds.seconds(20)
 
     private let channel: DescriptorChannel
     private let readiness = Readiness()
 
-    /// To be called before this process has a second thread: it leaves its parent's care and finds the former process at
-    /// the other end of standard input.
+    /// Detaches from the parent process and connects to the old process through standard input. Must be called before
+    /// this process starts a second thread, because it forks.
     init?() {
         guard clinux_detach() >= 0 else { return nil }
         let raw = FileDescriptor.copy(of: STDIN_FILENO)
@@ -29,8 +29,10 @@ final class OldProcess: Sendable {
     @discardableResult
     func tell(_ message: UpgradeMessage) -> Bool { channel.send(message.encoded()) }
 
-    /// Returns with all that the former process leaves, once it runs consensus no more.
-    /// - Parameter own: what this process would offer.
+    /// Runs the upgrade handshake, and returns the old process's state and descriptors once that process has suspended
+    /// consensus.
+    ///
+    /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
     func takeOver(
         _ node: NodeConfiguration, _ own: UpgradeOffer, version: String
     ) throws(StartFailure) -> PassedNode {
@@ -53,7 +55,8 @@ final class OldProcess: Sendable {
         }
     }
 
-    /// A connection of a client for each descriptor, nil when nothing has come, an empty list when nothing comes any more.
+    /// Receives a batch of client connections from the old process. Returns nil if none arrived, and an empty list if
+    /// the old process has closed the channel.
     func connections(until deadline: Instant) -> [ArrivingConnection]? {
         switch channel.receive(until: deadline) {
         case .nothing: return nil
@@ -89,7 +92,8 @@ final class OldProcess: Sendable {
     }
 }
 
-/// What a former process of the node left. The descriptors are the taker's.
+/// The state and descriptors that the new process inherits from the old process in an upgrade. The receiver owns the
+/// descriptors.
 struct PassedNode: Sendable {
     let raft: PassedRaft
     let admin: Int32

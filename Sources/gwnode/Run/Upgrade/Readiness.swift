@@ -3,21 +3,21 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// Whether this process would serve all that the one serves whose place it is to take. Files may have become unusable since
-/// that one read them; to be asked as long as it can still go on.
+/// Checks that the new process of an upgrade can serve everything that the old process serves, since files may have
+/// become unusable after the old process read them. The check must run while the old process can still continue.
 struct Readiness {
-    /// Says which process has compared its certificates with their files before it started this one. The first released
-    /// program does not.
+    /// The environment variable with the pid of the old process, set if that process has checked its certificate files
+    /// before starting this one. The first release does not set it.
     private static let variable = "GWNODE_CERTIFICATES_COMPARED_BY"
 
     static var environment: [String] { ["\(variable)=\(getpid())"] }
 
     private let isCompared: Bool
 
-    /// To be made while the former process is still the parent.
+    /// Must be called while the old process is still this process's parent.
     init() { isCompared = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
 
-    /// What speaks against taking over; nil when nothing does.
+    /// Returns the reason why this process must not take over, or nil if it may.
     func obstacle(_ node: NodeConfiguration) -> String? {
         if let problem = node.certificateProblem { return problem }
         if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {

@@ -4,13 +4,14 @@ import Posix
 import Raft
 import VirtualIP
 
-/// What a process that was suspended leaves to the next one. Its descriptors are copies, kept until the next process is
-/// known to do well: what waits in the queue of a socket is lost only when nobody has it any more.
+/// The state and descriptors that a suspended process passes to the new process in an upgrade. The descriptors are
+/// duplicates that stay open until the new process has proven itself, so that a failed upgrade does not lose the
+/// connections in the accept queues.
 final class SuspendedNode {
     private let continuation: Continuation?
     private let hadQuorum: Bool
     private let listeners: [SocketAddress: [Int32]]
-    /// Lock, Raft, admin API.
+    /// The descriptors of the data directory lock, the Raft listener and the admin listener, in this order.
     private let sockets: [Int32]
     private let notices: Int32?
     private let passed: PassedGuard?
@@ -36,7 +37,7 @@ final class SuspendedNode {
         (notices.map { [$0] } ?? []) + (passed?.descriptors ?? [])
     }
 
-    /// False when it does not take all.
+    /// Sends the listeners, the state and the descriptors to the new process. Returns false if a send fails.
     func give(to newProcess: NewProcess, continuing: Bool) -> Bool {
         for (address, descriptors) in listeners {
             for part in descriptors.pieces(of: DescriptorChannel.descriptors) {
@@ -49,7 +50,7 @@ final class SuspendedNode {
         return newProcess.send(.state(state), sockets + extras)
     }
 
-    /// The end of the lease, or of the grant, that the next process may go on with; nil when there is none.
+    /// Returns when the lease or grant that the new process inherits expires, or nil if there is none.
     func leaseEnd(_ pause: Nanoseconds) -> Instant? {
         continuation?.leading.map { $0.longLease + pause } ?? continuation?.borrowed?.validUntil
     }

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Synchronization
 
-/// Where upgrades are asked for; open once there is a node to upgrade.
+/// Forwards upgrade requests from the admin API to the node. Requests fail until the node has started and set a
+/// handler.
 final class UpgradeDesk: Sendable {
     typealias Completion = AdminServices.Completion<UpgradeDocument>
 
@@ -12,7 +13,8 @@ final class UpgradeDesk: Sendable {
         self.begin.withLock { $0 = begin }
     }
 
-    /// From any thread; completes when the upgrade is over.
+    /// Requests an upgrade. May be called from any thread; the completion runs when the upgrade has succeeded or
+    /// failed.
     func ask(_ completion: @escaping Completion) {
         guard let begin = begin.withLock({ $0 }) else {
             return completion(.failure(.unavailable("this node is starting")))

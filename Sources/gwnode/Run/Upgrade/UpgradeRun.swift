@@ -4,12 +4,12 @@ import Posix
 import Raft
 import VirtualIP
 
-/// One upgrade, on a thread of its own: carries out what `UpgradeSequence` decides.
+/// Runs one upgrade on a dedicated thread, executing the actions that `UpgradeSequence` decides on.
 final class UpgradeRun {
-    /// What has to be left of the time that a majority grants for the switch.
+    /// The minimum time that must remain of the long lease or grant when the switch to the new process starts.
     private static let shortestGrant = Nanoseconds.milliseconds(1500)
     private static let pauseMilliseconds: Int32 = 1
-    /// Connections that come to rest are handed over so often, at first and later.
+    /// The interval at which idle connections are handed to the new process during the first `fastTransferPeriod`.
     private static let busyPause = Nanoseconds.milliseconds(2)
     private static let calmPause = Nanoseconds.milliseconds(20)
     private static let busyTime = Nanoseconds.seconds(5)
@@ -21,10 +21,10 @@ final class UpgradeRun {
     private var newProcess: NewProcess?
     private var suspended: SuspendedNode?
     private var departing: DepartingConnections?
-    /// Connections that the new process has not taken yet.
+    /// The idle connections that the workers have released, but that have not been sent to the new process yet.
     private var resting: [DetachedSocket] = []
     private var outcome: UpgradeSequence.Outcome?
-    /// When addresses that this process itself listens on have to be given up.
+    /// The time at which this process must close its own listeners on virtual addresses, because the lease expires.
     private var leaseEnd = Instant.distantFuture
     private var suspendedAt: Instant?
     private(set) var pause: Nanoseconds?
@@ -37,7 +37,6 @@ final class UpgradeRun {
 
     var newProcessID: pid_t? { newProcess?.pid }
 
-    /// Returns when the sequence is over.
     func run() -> UpgradeSequence.Outcome {
         carryOut(sequence.begin())
         while !sequence.isOver {
@@ -45,12 +44,13 @@ final class UpgradeRun {
             guard let event else { continue }
             carryOut(sequence.take(event, at: .now()))
         }
-        // The next process has what it needs.
+        // The new process has its own descriptors by now, so close the duplicates.
         suspended = nil
         return outcome ?? .failed(because: "the upgrade ended without a result")
     }
 
-    /// Nothing is begun beside a process that does not end.
+    /// Performs the actions in order, but stops after a fatal error. No process may be started while one that could not
+    /// be killed is still running.
     private func carryOut(_ actions: [UpgradeSequence.Action]) {
         for action in actions {
             perform(action)
@@ -58,7 +58,7 @@ final class UpgradeRun {
         }
     }
 
-    /// Hands connections over as they come to rest; returns when all have ended or gone.
+    /// Hands connections to the new process as they become idle. Returns when all connections have closed or moved.
     func passOnTheRest() {
         let began = Instant.now()
         while !node.workers.haveEnded {
@@ -93,7 +93,7 @@ final class UpgradeRun {
         case .refused(let reason): return .refused(reason)
         case .begins: return .begins
         case .serves:
-            // What this process listened on is the other's now.
+            // The new process now owns the listeners and is responsible for the lease.
             leaseEnd = .distantFuture
             pause = suspendedAt.map { .now() - $0 }
             return .serves
@@ -144,7 +144,8 @@ final class UpgradeRun {
                 "the other nodes did not agree to the pause for the switch; see `gwnode status`"))
     }
 
-    /// Whether this node, and those to which it lends addresses, keep what they hold until the switch is over.
+    /// Returns whether the leases and grants of this node and its borrowers last until the switch to the new process is
+    /// over.
     private func outlastsPause(_ raft: Status, at now: Instant) -> Bool {
         let least = now + Self.shortestGrant
         guard raft.role == .leader else {
@@ -163,7 +164,8 @@ final class UpgradeRun {
         events.append(.suspended)
     }
 
-    /// Without a guard nothing else takes them off when the lease is over.
+    /// Closes the listeners on the virtual addresses. Without a guard, nothing else would remove them when the lease
+    /// expires.
     private func giveAddressesUp() {
         leaseEnd = .distantFuture
         let addresses = Set(node.view.current?.heldAddresses ?? [])
@@ -190,7 +192,7 @@ final class UpgradeRun {
             }
             let message = UpgradeMessage.connections(unread: batch.map(\.unread))
             guard newProcess?.send(message, batch.map(\.descriptor)) == true else {
-                // Another process may take them yet.
+                // Keep the connections while the sequence is running, because a rollback process may still take them.
                 if sequence.isOver { drop() }
                 return
             }

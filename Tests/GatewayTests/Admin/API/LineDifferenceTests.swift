@@ -45,8 +45,8 @@ import Testing
         #expect(difference.isEmpty && difference.unified(from: "a", to: "b").isEmpty)
     }
 
-    /// Whatever the texts: without the added lines it is the old one, without the removed lines the new one, and no
-    /// shorter script exists.
+    /// For random texts, the script without its added lines is the old text, the script without its removed lines is
+    /// the new text, and no shorter script exists.
     @Test(arguments: 0..<300) func scriptIsRightAndShortest(seed: Int) {
         var random = RandomSource(seed: UInt64(seed))
         func text() -> [String] {

@@ -3,11 +3,12 @@ import Gateway
 import Posix
 import Testing
 
-/// The document is held against the routes here; a script in Tests/API holds it against a real cluster's answers.
+/// Checks the OpenAPI document against the admin routes. A script in Tests/API checks it against the responses of a
+/// real cluster.
 @Suite struct OpenAPIDocumentTests {
     private static let document = OpenAPIDocument.make(version: "0.1.0")
 
-    /// A path with values for its parameters, as segments.
+    /// Returns the segments of the operation's path, with sample values for its parameters.
     private static func path(of operation: AdminOperation) -> [String] {
         let values = [
             "{upstream}": "app", "{address}": "10.0.0.1:80", "{id}": "4", "{key}": "deploy/lock", "{name}": "web-1",
@@ -70,7 +71,7 @@ import Testing
         #expect(references == Set(schemas.keys.map { "#/components/schemas/\($0)" }))
     }
 
-    /// Schemas are found by decoding from nothing; here is what is to be found in some.
+    /// Schemas are derived by running each type's decoder without input. This test spot-checks the results.
     @Test func schemasSayWhatTheDocumentsHold() throws {
         let schemas = try #require(Self.document["components"]?["schemas"])
         #expect(schemas["BackendMode"]?["properties"]?["mode"]?["enum"] == ["enabled", "draining", "disabled"])

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 import Posix
 
-/// A blocking client that sends bytes as they are.
+/// A blocking admin API client that sends raw bytes.
 final class AdminClient {
     private let socket: FileDescriptor
 
@@ -30,14 +30,14 @@ final class AdminClient {
 
     func endSending() { shutdown(socket.raw, Int32(SHUT_WR)) }
 
-    /// Everything until the server closes.
+    /// Reads until the server closes the connection.
     func receiveAll() throws -> String {
         var text: [UInt8] = []
         while let part = try receive() { text += part }
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// What comes through the next `mark`, at least; all there is when the server closes before.
+    /// Reads until the received text contains `marker` or the server closes. The result may extend past the marker.
     func receive(through mark: String) throws -> String {
         var text: [UInt8] = []
         while !String(decoding: text, as: UTF8.self).contains(mark) {
@@ -47,7 +47,7 @@ final class AdminClient {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// One response, by its Content-Length.
+    /// Reads one response, delimited by its Content-Length.
     func receiveResponse() throws -> String {
         var text: [UInt8] = []
         while true {

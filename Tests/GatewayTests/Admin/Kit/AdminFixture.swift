@@ -5,7 +5,8 @@ import Raft
 import Synchronization
 import VirtualIP
 
-/// Services of a node that agrees with itself, and records what it was asked for.
+/// A fake node for admin API tests. It applies changes locally, without consensus, and records the requests that it
+/// receives.
 final class FakeNode: Sendable {
     struct Held {
         var state = ClusterState()
@@ -31,9 +32,9 @@ final class FakeNode: Sendable {
 
     let held = Mutex(Held())
     let unreadiness = Mutex<String?>(nil)
-    /// What watchers are told.
+    /// The cluster view that event stream subscribers receive.
     let view = Mutex(Sample.view)
-    /// Set to hold back answers to `apply` until `release` is called.
+    /// Set this to an empty array to defer the completions of `apply` until `runDeferredCompletions` is called.
     let withheld = Mutex<[@Sendable () -> Void]?>(nil)
 
     static let backend = BackendKey(upstream: "app", address: SocketAddress("10.0.0.1:80")!)
@@ -160,7 +161,7 @@ final class FakeNode: Sendable {
     }
 }
 
-/// A cluster of three with one dead node and one backend down.
+/// Sample data for a three-node cluster with one dead node and one backend down.
 enum Sample {
     static let configuration = GatewayConfiguration(
         virtualAddresses: [IPAddress("127.0.0.100")!], listeners: [Listener(name: "web", port: 8080)],
@@ -184,7 +185,7 @@ enum Sample {
             activeRequests: active == 0 ? [:] : [FakeNode.backend: active])
     }
 
-    /// So that what is judged twice is the same.
+    /// The tracker is shared so that repeated evaluations report the same start time for a problem.
     private static let beginnings = ProblemBeginnings()
 
     static func sources() -> StatusSources {

@@ -4,7 +4,7 @@ import Glibc
 import Posix
 import Testing
 
-/// A connection of the admin server, and the client's end of it.
+/// An admin server connection and the client's end of it, joined by a socket pair.
 final class AdminPair {
     let connection: AdminConnection
     let client: FileDescriptor
@@ -22,7 +22,7 @@ final class AdminPair {
         #expect(Glibc.send(client.raw, bytes, bytes.count, 0) == bytes.count)
     }
 
-    /// What has arrived; nil when the server has closed.
+    /// Returns the bytes that have arrived at the client, or nil if the server has closed the connection.
     func received() -> [UInt8]? {
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         let count = recv(client.raw, &buffer, buffer.count, 0)

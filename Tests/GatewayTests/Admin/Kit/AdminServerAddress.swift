@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension AdminServer {
-    /// Of a server that listens on an address.
+    /// The server's TCP address. Traps if the server listens on a Unix domain socket.
     var address: SocketAddress {
         guard let address = endpoint.numericAddress else { preconditionFailure("the server listens on a socket") }
         return address

@@ -7,7 +7,7 @@ import Testing
     private static let first = FakeNode.backend
     private static let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
 
-    /// A cluster in which nothing is wrong.
+    /// The status sources of a cluster that has no problems.
     private static var well: StatusSources {
         var sources = Sample.sources()
         sources.sightings[NodeID(3)]?.at = sources.now
@@ -117,7 +117,7 @@ import Testing
         supplement.problems.note(
             Problem("listener web", .outage, what: "port 80 is taken", effect: "no answers", since: stamp))
         sources.sightings[NodeID(1)]?.supplement = supplement
-        // The released report has the same text for those who know no more.
+        // The report in the released format carries the same text, for nodes that cannot read the extension.
         sources.sightings[NodeID(1)]?.report.problems = ["port 80 is taken"]
         let problems = sources.judge().all
         #expect(problems.map(\.what) == ["gw1: port 80 is taken"] && problems.first?.since == stamp)
@@ -129,7 +129,8 @@ import Testing
 
     @Test func theWorstComesFirst() {
         var sources = Self.well
-        // Of two outages the older one comes first, and other tests may have seen one of these.
+        // Outages are sorted by start time, and other tests may already have recorded one of these in the shared
+        // tracker.
         sources.beginnings = nil
         sources.connected = [NodeID(1)]
         disable([Self.first, Self.second], &sources)

@@ -8,7 +8,7 @@ import Testing
     private let report = Sample.report(.follower, pid: 7, applied: 1)
     private let first = NodeCapabilities(newestLevel: 1)
 
-    /// The sighting after `duration` of reports without a new supplement.
+    /// Returns the last report after `duration`, during which reports arrive without a new extension.
     private func reporting(for duration: Nanoseconds, after start: Sighting) -> Sighting {
         var sighting = start
         while sighting.at - start.at < duration {

@@ -7,7 +7,7 @@ import Testing
 @Suite struct StatusSourcesTests {
     private let second = BackendKey(upstream: "app", address: SocketAddress("10.0.0.2:80")!)
 
-    /// The whole document, so that a change of any key shows.
+    /// Compares the complete document, so that a change to any key fails the test.
     @Test func keysAreKept() throws {
         var document = Sample.sources().document()
         for index in document.problems!.indices { document.problems![index].since = "2026-11-22T13:07:05.123Z" }

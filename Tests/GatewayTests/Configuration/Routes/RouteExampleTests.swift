@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// What the reference shows can be typed as it stands.
+/// Tests that the examples in the configuration reference are valid as written.
 @Suite struct RouteExampleTests {
     @Test func theWholeFileIsGood() throws {
         let example = ConfigurationReference.example

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Routes as people write them.
+/// Tests how routes are parsed from the gateway file.
 @Suite struct RouteFileTests {
     static func read(_ routes: String, _ rest: String = "") throws -> GatewayConfiguration {
         let text = """

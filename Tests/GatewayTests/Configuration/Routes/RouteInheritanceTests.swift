@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// What routes get from policies and defaults: the nearer wins, and one more header loses none.
+/// Tests what routes inherit from policies and defaults. The most specific level wins, and header edits are merged
+/// rather than replaced.
 @Suite struct RouteInheritanceTests {
     private func route(_ own: String, policies: String = "", defaults: String = "") throws -> Route {
         let rest = "policies: [\(policies)], routeDefaults: { \(defaults) }, \(RouteFileTests.upstreams)"

@@ -1,7 +1,7 @@
 import Gateway
 import Testing
 
-/// Routes between which only their order could decide are refused.
+/// Tests that routes are rejected if only their order in the file could decide between them.
 @Suite struct RouteTieTests {
     private func problems(_ routes: String) -> [String] {
         do {

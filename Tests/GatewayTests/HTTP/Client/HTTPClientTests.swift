@@ -4,7 +4,7 @@ import Posix
 import TLS
 import Testing
 
-/// Requests of the gateway's own to servers on the web.
+/// Tests the HTTP client with which the gateway makes its own requests.
 @Suite struct HTTPClientTests {
     private static let name = "api.test"
 

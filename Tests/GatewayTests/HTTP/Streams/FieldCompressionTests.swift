@@ -3,7 +3,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Compressed heads (RFC 7541). libnghttp2 is the other end.
+/// Tests HPACK (RFC 7541) against libnghttp2.
 @Suite struct FieldCompressionTests {
     struct Field: Hashable, CustomStringConvertible {
         var name: String
@@ -18,7 +18,7 @@ import Testing
     ]
     private static let values = ["", "GET", "200", "204", "/", "gzip, deflate", "application/grpc", "a=b; c=d"]
 
-    /// Heads whose fields come again, or never do.
+    /// Returns random heads with a mix of repeated and unique fields.
     private static func heads(_ dice: inout RandomSource) -> [[Field]] {
         (0..<200).map { _ in
             (0..<dice.below(20)).map { _ in
@@ -100,7 +100,7 @@ import Testing
             value: Array(UnsafeBufferPointer(start: field.value, count: field.valuelen)))
     }
 
-    /// In pieces, too: what is no whole field comes again.
+    /// Each block is fed in two pieces, so an incomplete field is presented to the decoder again.
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
     func whatTheLibraryWritesIsRead(seed: UInt64) throws {
         var dice = RandomSource(seed: seed)
@@ -162,7 +162,8 @@ import Testing
             + "|content-encoding gzip|set-cookie foo=ASDJKHQKBZXOQWEOPIUAXQWEOIU; max-age=3600; version=1",
     ]
 
-    /// RFC 7541 appendices C.3, C.4 and C.6. The last one begins with the size of its table, 256 bytes.
+    /// Uses the examples of RFC 7541 appendices C.3, C.4 and C.6. The last one starts with a table size update to 256
+    /// bytes.
     @Test(arguments: [
         (
             requests,

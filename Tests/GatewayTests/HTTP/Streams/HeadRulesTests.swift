@@ -3,7 +3,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Which heads are taken (RFC 9113 section 8). libnghttp2 judges the same ones.
+/// Tests which HTTP/2 heads are accepted (RFC 9113 section 8), by comparison with libnghttp2.
 @Suite struct HeadRulesTests {
     private typealias Fields = [(String, String)]
 
@@ -31,7 +31,7 @@ import Testing
         let special = isRequest ? Self.request : Self.response
         for round in 0..<6000 {
             var fields: Fields = []
-            // Most heads are whole but for one field, or two.
+            // Most heads are valid except for one or two fields.
             let isNearlyWhole = round % 3 > 0
             if isNearlyWhole { fields = isRequest ? Self.whole : [Self.response[Int(dice.below(4))]] }
             for _ in 0..<dice.below(isNearlyWhole ? 3 : 7) {
@@ -43,7 +43,7 @@ import Testing
             }
             let own = try Self.judge(fields, isRequest: isRequest)
             let isTaken = isRequest ? Self.takesRequest(fields) : Self.takesResponse(fields)
-            // What could mean two things is refused beside that.
+            // The gateway additionally rejects ambiguous heads.
             #expect(isTaken ? own.isSound : !own.isSound || own.isAmbiguous, "\(fields)")
         }
     }
@@ -105,7 +105,7 @@ import Testing
         }
     }
 
-    /// Whether the library takes a head that ends its stream.
+    /// Returns whether libnghttp2 accepts the fields as a head that ends its stream.
     private static func takes(
         _ fields: Fields, behind greeting: [UInt8],
         _ make: (OpaquePointer?, UnsafeMutableRawPointer) -> OpaquePointer?

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Requests of HTTP/2 as text.
+/// Tests the translation of HTTP/2 requests to HTTP/1.1.
 @Suite struct StreamedRequestTests {
     private static func text(
         _ fields: [(String, String)], isEnd: Bool = true, headBytes: Int = 32 << 10
@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    /// The key and the answer of RFC 6455 section 1.3.
+    /// Uses the key and the accept value of RFC 6455 section 1.3.
     @Test func backendHasToKnowTheKey() {
         let key = WebSocketKey(0x7468_6520_7361_6d70, 0x6c65_206e_6f6e_6365)
         key.withBytes { #expect($0.elementsEqual("dGhlIHNhbXBsZSBub25jZQ==".utf8)) }
@@ -80,7 +80,7 @@ import Testing
     @Test func floodsAreToldFromHabits() {
         var flood = FloodGuard()
         let start = Instant(nanoseconds: 10_000_000_000)
-        // A client that cancels two hundred requests a second, for ever.
+        // A client may cancel 200 requests per second indefinitely.
         var isTaken = true
         for second in 0..<100 {
             for _ in 0..<200 { isTaken = flood.note(.resets, at: start + .seconds(UInt64(second))) && isTaken }

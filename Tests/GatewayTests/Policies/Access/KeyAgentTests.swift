@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-/// Who asks an issuer for its keys.
+/// Tests which node fetches an issuer's JWKS, and when.
 @Suite struct KeyAgentTests {
     private static let url = "https://id.test/keys"
     private static let source = KeyAgent.Source.url(url)
@@ -33,7 +33,7 @@ import Testing
         #expect(fetches.waiting == 0 && fetches.isAtRest)
     }
 
-    /// Three nodes with an issuer that takes a while, and leaders that change.
+    /// A simulation of three nodes with a slow issuer and leader changes.
     private struct Cluster {
         static let pause = KeyFetches.pause
 
@@ -41,7 +41,7 @@ import Testing
         var letters: [(at: Instant, note: KeyNote, from: Int, to: Int)] = []
         var reading: [(end: Instant, node: Int)] = []
         var reads: [Instant] = []
-        /// When those began to wait that were not told yet.
+        /// The time at which each request that is still suspended started to wait.
         var waiting: [PausedRequest: Instant] = [:]
         var longest = Nanoseconds.zero
         var verdicts: [CredentialVerdict: Int] = [:]
@@ -113,7 +113,7 @@ import Testing
         let gaps = zip(cluster.reads, cluster.reads.dropFirst()).map { $1 - $0 }
         #expect(gaps.allSatisfy { $0 >= KeyFetches.pause }, "\(gaps)")
         #expect(cluster.waiting.isEmpty && cluster.verdicts[.unverifiable] == nil)
-        // Until the new leader may ask, and then has to wait for its turn.
+        // A request may wait until the new leader is allowed to fetch, and then for the next fetch interval.
         #expect(cluster.longest <= .milliseconds(7000), "\(cluster.longest)")
     }
 

@@ -3,7 +3,7 @@ import Posix
 import TLS
 import Testing
 
-/// What is kept of passwords, and who waits for the slow hash.
+/// Tests password hashes, the cache of verified passwords, and the queue for the slow hash function.
 @Suite struct PasswordTests {
     @Test func aPasswordIsKnownByItsHash() throws {
         let hash = try #require(PasswordHash(of: "correct horse"))

@@ -2,7 +2,7 @@ import COpenSSL
 import Gateway
 import Posix
 
-/// Signs tokens with a secret.
+/// Signs JWTs with a shared secret, for tests.
 struct TestIssuer {
     var id = "one"
     var secret = Array("a secret that is long enough for it".utf8)
@@ -11,8 +11,8 @@ struct TestIssuer {
     var keys: String { "{\"keys\": [\(jwk)]}" }
 
     /// - Parameters:
-    ///   - claims: without braces; `exp` comes to them.
-    ///   - lifetime: in seconds from now.
+    ///   - claims: The JSON members of the claims, without braces. `exp` is appended.
+    ///   - lifetime: The number of seconds from now until the token expires.
     func token(_ claims: String, algorithm: String = "HS256", lifetime: Int64 = 1000) -> String {
         let end = WallTime.now().millisecondsSince1970 / 1000 + lifetime
         return sign("{\"alg\": \"\(algorithm)\", \"kid\": \"\(id)\"}", "{\(claims), \"exp\": \(end)}")

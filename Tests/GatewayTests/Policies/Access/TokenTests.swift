@@ -2,9 +2,10 @@ import Gateway
 import Posix
 import Testing
 
-/// What is believed of JSON Web Tokens.
+/// Tests the verification of JSON Web Tokens.
 @Suite struct TokenTests {
-    /// Of RFC 7515 appendix A, RFC 7520 section 4 and RFC 8037 appendix A: name, algorithm, key and token.
+    /// The test vectors of RFC 7515 appendix A, RFC 7520 section 4 and RFC 8037 appendix A. Each has a name, an
+    /// algorithm, a key and a token.
     private static let vectors: [[String]] = {
         let tests = #filePath.split(separator: "/").dropLast(4).joined(separator: "/")
         let text = (try? readFile("/\(tests)/Corpus/tokens/rfc.txt", limit: 1 << 20)) ?? []
@@ -114,12 +115,12 @@ import Testing
         #expect(identity(verdict(endless)) == nil)
     }
 
-    /// RFC 8725: a token does not choose how it is verified.
+    /// A token must not choose how it is verified (RFC 8725).
     @Test func keysDecideOnTheAlgorithm() throws {
         let vector = try #require(Self.vectors.first { $0[0] == "RFC7515-A.2" })
         var settings = Self.settings
         settings.keys = .text(vector[2])
-        // The public key, as everybody knows it, taken for a secret.
+        // Algorithm confusion: the attacker uses the public key as an HMAC secret.
         let impostor = TestIssuer(secret: Array(vector[2].utf8))
         let forged = impostor.sign("{\"alg\": \"HS256\"}", "{\(Self.claims), \"exp\": 1e10}")
         #expect(identity(verdict(forged, settings)) == nil)
@@ -129,7 +130,8 @@ import Testing
             let text = TestIssuer().token(Self.claims, algorithm: algorithm)
             #expect(SignedToken(Array(text.utf8)) == nil)
         }
-        // HS256 by the signature, something else by its word; then an algorithm that the operator does not want.
+        // First a token that is signed with HS256 but claims RS256, then an algorithm that the operator has not
+        // allowed.
         #expect(identity(verdict(TestIssuer().token(Self.claims, algorithm: "RS256"))) == nil)
         settings = Self.settings
         settings.algorithms = .withPublicKeys
@@ -163,7 +165,7 @@ import Testing
         } throws: { "\($0)".contains(expected) }
     }
 
-    /// The one key of RFC 7515 appendix A.3, in another form.
+    /// Uses the key of RFC 7515 appendix A.3, converted to PEM.
     @Test func keysCanBeInPEM() throws {
         let text = """
             -----BEGIN PUBLIC KEY-----

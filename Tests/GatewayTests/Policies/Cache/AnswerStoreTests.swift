@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import Testing
 
-/// The memory of the cache, without sockets.
+/// Tests the response cache without sockets.
 @Suite struct AnswerStoreTests {
     private static let limit = 1 << 20
 
@@ -16,7 +16,8 @@ import Testing
         }
     }
 
-    /// Pages of random sizes, ten times as many as there is room for, are wanted, changed and purged in a random order.
+    /// Looks up, invalidates and purges responses of random size in random order. Together they are ten times the
+    /// cache's capacity.
     @Test(arguments: [1, 2, 3] as [UInt64])
     func whatItCountsIsWhatItHas(seed: UInt64) throws {
         let store = AnswerStore(limit: Self.limit, seed: seed)
@@ -46,7 +47,7 @@ import Testing
                 let answer = StoredAnswer(
                     head: Array("200 OK\r\n".utf8), status: 200, body: body, lifetime: AnswerLifetime(fresh: 60),
                     at: now)
-                // Some can not be kept.
+                // Some responses are not cacheable.
                 _ = store.end(filling, with: random.below(20) == 0 ? nil : answer, at: now)
             case .ask, .busy, .wait, .pass: wrong += 1
             }
@@ -70,7 +71,7 @@ import Testing
         #expect(store.byteCount == 0)
     }
 
-    /// Its client may have stopped reading.
+    /// The client of the request that holds the cache lock may have stopped reading.
     @Test func aRequestThatTakesTooLongIsOvertaken() throws {
         let store = AnswerStore()
         let message = Message("GET / HTTP/1.1\r\nHost: test\r\n\r\n")
@@ -89,7 +90,7 @@ import Testing
         #expect(fetched == [true, false, true, false])
     }
 
-    /// All nodes choose the same one, and a node that leaves takes only its own along.
+    /// All nodes choose the same owner for a key, and removing a node reassigns only the keys that it owned.
     @Test func eachAddressHasAnOwner() {
         let keys = (0..<3000).map { mix($0) }
         let owners = keys.map { CacheOwners.owner(of: $0, among: [1, 2, 3]) }

@@ -3,7 +3,7 @@ import Posix
 import Raft
 import Testing
 
-/// What three nodes let through together, and what they tell each other.
+/// Tests how many requests three nodes admit together, and the messages that they exchange.
 @Suite struct LimitAgentTests {
     private static func rate(_ seed: UInt64) -> RateLimit.Rate {
         [
@@ -29,7 +29,7 @@ import Testing
         expectLimitsHold(&cluster)
     }
 
-    /// The excess leaves out what an owner let through in its last tenth of a second.
+    /// The measured excess excludes the requests that were admitted in the last 100 ms before an owner was killed.
     @Test(arguments: 0..<20 as Range<UInt64>)
     func noKillOrMoveOfTheOwnerChangesTheLimit(seed: UInt64) {
         var cluster = LimitCluster(seed: seed, Self.rate(seed))

@@ -2,18 +2,18 @@ import Gateway
 import Posix
 import Raft
 
-/// Three nodes that share the count of one key, in simulated time: requests come to all of them, notes take a while, owners of the
-/// counts die and change, and each node sees that at a moment of its own.
+/// Simulates three nodes that share the rate limit of one key. Requests arrive at all nodes, messages are delayed, the
+/// owner of the counts dies or changes, and each node learns of that at a different time.
 struct LimitCluster {
-    /// A class, as without the optimiser each look at a struct in an array copies all of it.
+    /// A class, because an unoptimized build copies a whole struct on every access to it in an array.
     private final class Node {
         var limiter = RateLimiter()
         var agent: LimitAgent
         var isAlive = true
-        /// Requests a second.
+        /// The offered load in requests per second.
         var offered = 0.0
         var due = 0.0
-        /// Something came for its agent.
+        /// Whether the node's coordinator has received input since its last turn.
         var isAwake = true
 
         init() { agent = LimitAgent(limiter) }
@@ -30,7 +30,7 @@ struct LimitCluster {
         var at: Instant
         var node: Int
         var role: LimitAgent.Sight.Role
-        /// A dead one can be among them for a while.
+        /// The nodes that appear connected. This can include a dead node for a while.
         var seen: [Int]
     }
 
@@ -44,18 +44,20 @@ struct LimitCluster {
     private var nodes = (0..<3).map { _ in Node() }
     private var letters: [Letter] = []
     private var sights: [Sight] = []
-    /// No letter and no sight is due before it.
+    /// No message or role change is due before this time.
     private var nextArrival = Instant.distantFuture
     private var owner = 0
     private var opened: UInt64 = 1
     private(set) var waiting = 0
 
-    /// When requests were admitted, in order.
+    /// The times at which requests were admitted, in order.
     private var admitted: [Instant] = []
-    /// What one bucket would have admitted of them, and when it is full again.
+    /// The number of requests that a single token bucket would have admitted. `idealFullAt` is when that bucket is full
+    /// again.
     private(set) var ideal = 0
     private var idealFullAt = Instant.zero
-    /// How far the last requests are ahead of the limit, and the most by which that was more than a burst.
+    /// The level of a leaky bucket that all admitted requests fill. `excess` is the most by which it exceeded the
+    /// burst.
     private var level = 0.0
     private(set) var excess = 0.0
 
@@ -67,7 +69,7 @@ struct LimitCluster {
         changeLoad()
     }
 
-    /// What notes on their way can add.
+    /// The excess that messages in flight can cause.
     var tolerance: Double { 1 + Double(rate.requests) / rate.span.seconds * 0.002 }
     var admittedCount: Int { admitted.count }
     var deadNode: Int? { nodes.firstIndex { !$0.isAlive } }
@@ -77,21 +79,21 @@ struct LimitCluster {
         .microseconds(UInt64(1000 * (from + (to - from) * Double(random.below(1 << 20)) / Double(1 << 20))))
     }
 
-    // What happens.
+    // Events.
 
-    /// From a third of the limit to four times as much, of which one node can get nearly everything.
+    /// Picks a total load between a third of the limit and four times the limit. One node may get nearly all of it.
     mutating func changeLoad() {
         let total = Double(rate.requests) / rate.span.seconds * (0.3 + Double(random.below(37)) / 10)
         let parts = nodes.map { _ in Double(random.below(100)) * Double(random.below(100)) + 1 }
         for node in 0..<3 { nodes[node].offered = parts[node] / parts.reduce(0, +) * total }
     }
 
-    /// - Parameter isMachine: its connections stay open for a while.
+    /// - Parameter isMachineFailure: Whether the whole machine dies, so that its connections appear open for a while.
     mutating func killOwner(isMachine: Bool) {
         let dead = owner
         nodes[dead].isAlive = false
         letters.removeAll { $0.to == dead }
-        // What it let through lately may come again.
+        // The requests that were admitted in the last 100 ms may be admitted again by the new owner.
         level = max(level - Double(admitted.reversed().prefix { now - $0 <= .milliseconds(100) }.count), 0)
         let others = living
         owner = others[Int(random.below(2))]
@@ -102,7 +104,7 @@ struct LimitCluster {
         if isMachine { lead(others, seen: others, from: elected + .milliseconds(100)) }
     }
 
-    /// As in an upgrade, a drain or when the operator wants it.
+    /// Transfers ownership, as happens in an upgrade, a drain or at an operator's request.
     mutating func moveOwner() {
         let (former, everybody) = (owner, living)
         owner = everybody.filter { $0 != former }[Int(random.below(UInt32(everybody.count - 1)))]
@@ -112,7 +114,7 @@ struct LimitCluster {
         lead(everybody, seen: everybody, from: between(3, 6))
     }
 
-    /// It knows nothing, and gets requests once it is connected.
+    /// Restarts the node with empty state. It receives requests once it is connected.
     mutating func restart(_ node: Int) {
         nodes[node] = Node()
         nodes[node].isAlive = true
@@ -133,7 +135,7 @@ struct LimitCluster {
     }
 
     private mutating func plan(_ pause: Nanoseconds, _ node: Int, _ role: LimitAgent.Sight.Role, _ seen: [Int]) {
-        // One after the other.
+        // The role changes of one node stay in order.
         let last = sights.last { $0.node == node }?.at ?? now
         let arrival = max(last, now + pause)
         sights.append(Sight(at: arrival, node: node, role: role, seen: seen))
@@ -147,13 +149,13 @@ struct LimitCluster {
         nodes[node].isAwake = true
     }
 
-    /// Nobody asks any more, and whoever waits is told.
+    /// Stops the load and runs until all waiting requests are decided.
     mutating func settle() {
         for node in 0..<3 { nodes[node].offered = 0 }
         run(.milliseconds(200))
     }
 
-    // Time.
+    // Simulated time.
 
     mutating func run(_ span: Nanoseconds) {
         let end = now + span
@@ -192,7 +194,7 @@ struct LimitCluster {
             case .send(let note, let other):
                 let to = Int(other.number) - 1
                 guard nodes[to].isAlive else { continue }
-                // They stay in order.
+                // Messages between two nodes stay in order.
                 let last = letters.last { $0.from == node && $0.to == to }?.at ?? now
                 let arrival = max(last, now + between(0.1, 1.2))
                 letters.append(Letter(at: arrival, note: note, from: node, to: to))

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// The counts of one node, compared with what is right.
+/// Tests the rate limit counts of a single node.
 @Suite struct LimitTableTests {
     private final class Counts {
         var part: LimitPart
@@ -36,14 +36,14 @@ import Testing
         #expect(counts.take(1, settings, at: next) == .refused(.milliseconds(100)))
         counts.part.giveBack(1, settings)
         #expect(counts.take(1, settings, at: next) == .admitted)
-        // Without an owner of the counts each of three nodes has a third.
+        // While the counts have no owner, each of three nodes gets a third of the limit.
         let later = begin + .seconds(10)
         _ = counts.change(to: .part(of: 3), at: later)
         let admitted = (0..<3000).count {
             counts.take(1, settings, at: later + .milliseconds(UInt64($0) * 10)) == .admitted
         }
         #expect(100...102 ~= admitted, "\(admitted)")
-        // What it let through counts once, as soon as somebody owns the counts.
+        // Once the counts have an owner again, the requests that were admitted meanwhile count once.
         let end = later + .seconds(40)
         #expect(counts.take(1, settings, at: end) == .admitted)
         let use = LimitUse(key: 1, rest: .milliseconds(100), used: .milliseconds(100))
@@ -51,7 +51,7 @@ import Testing
         #expect((0..<3).count { _ in counts.take(1, settings, at: end) == .admitted } == 2)
     }
 
-    /// Against plain buckets in a dictionary, with more keys than stay.
+    /// Compares the table with plain token buckets in a dictionary, with more keys than the table retains.
     @Test(arguments: 0..<20 as Range<UInt64>)
     func countsLikeBucketsDo(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -67,7 +67,7 @@ import Testing
             let bucket = buckets[key] ?? (Double(rate.burst), now)
             let level = min(bucket.level + (now - bucket.at).seconds * Double(rate.requests), Double(rate.burst))
             let isAdmitted = counts.take(key, settings, at: now) == .admitted
-            // Within the precision of both.
+            // Skip levels so close to 1 that the two implementations may round differently.
             if abs(level - 1) > 1e-4 { #expect(isAdmitted == (level >= 1), "key \(key), level \(level)") }
             buckets[key] = (isAdmitted ? level - 1 : level, now)
         }

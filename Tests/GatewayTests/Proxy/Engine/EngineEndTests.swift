@@ -5,22 +5,23 @@ import Posix
 import Synchronization
 import Testing
 
-/// What the end of an engine does to descriptors.
+/// How shutting down an engine affects file descriptors.
 @Suite struct EngineEndTests {
-    /// An engine that ends before it has told of a connection's end. What has that descriptor's number by then is not its own.
+    /// The engine is destroyed before it has reported the close. By then the descriptor number may belong to another
+    /// file.
     @Test(arguments: [EngineChoice.ioUring, .epoll])
     func whatWasClosedBehindTheLastSendIsNotClosedAgain(_ engine: EngineChoice) throws {
         try engine.skipIfUnavailable()
         var ends: [Int32] = [0, 0]
         try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue), 0, &ends) == 0)
         let far = FarEnd(ends[1])
-        // Far above what other tests get beside this one.
+        // Use a descriptor number far above those that concurrent tests get.
         let raw = fcntl(ends[0], F_DUPFD_CLOEXEC, try Self.highNumber(engine == .epoll ? 6 : 7))
         close(ends[0])
         try #require(raw >= 0)
         _ = fcntl(raw, F_SETFL, O_NONBLOCK)
         let isOpen = Mutex<Bool?>(nil)
-        // The end of a ring interrupts the thread that made it.
+        // Destroying an io_uring interrupts the thread that created it, so use a separate thread.
         let thread = try Posix.Thread(name: "engine") {
             let result: Bool? =
                 switch engine {
@@ -40,7 +41,8 @@ import Testing
         return Int32(min(limit.rlim_cur, 100_000) / 8 * eighths)
     }
 
-    /// Whether a descriptor that gets the number after the close is there after the engine. Nil: it could not be tried.
+    /// Returns whether a descriptor that reuses the closed number survives the engine's destruction, or nil if the
+    /// setup failed.
     private static func isLeftOpen<E: Engine & ~Copyable>(_ type: E.Type, _ raw: Int32) -> Bool? {
         guard let wake = try? WakeEvent(), end(type, raw, wake.raw) else { return nil }
         defer { close(raw) }

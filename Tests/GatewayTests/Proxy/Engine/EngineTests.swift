@@ -6,7 +6,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// What every engine has to do, on each of them.
+/// The contract of `Engine`, tested against every implementation.
 @Suite struct EngineTests {
     static let engines = EngineBench.engines
 
@@ -78,7 +78,7 @@ import VirtualIP
         #expect(try bench.await() == .received(Slot(0), String(repeating: "x", count: 10)))
     }
 
-    /// A stream of which there is always more must not be all that an engine sees.
+    /// A connection that always has more input must not monopolise the engine.
     @Test(arguments: engines) func whoSendsLittleIsHeardBesideALongBody(_ engine: EngineChoice) throws {
         let bench = try EngineBench.make(engine)
         let (long, short) = (try bench.adoptPair(as: Slot(0)), try bench.adoptPair(as: Slot(1)))
@@ -126,7 +126,7 @@ import VirtualIP
         #expect(try bench.await() == .received(Slot(0), "rest"))
     }
 
-    /// They come first: by the splice, or instead of it.
+    /// Bytes that the engine received ahead come first: either the splice moves them, or the splice is declined.
     @Test(arguments: engines) func bytesThatNobodyAskedForKeepTheirPlaceBeforeASplice(_ engine: EngineChoice) throws {
         let bench = try EngineBench.make(engine)
         let source = try bench.adoptPair(as: Slot(0))
@@ -218,7 +218,7 @@ import VirtualIP
         let bench = try EngineBench.make(engine)
         let slots = [Slot(0), Slot(1)]
         let far = try slots.map { try bench.adoptPair(as: $0) }
-        // More in all than an engine has buffers for, each message different from those around it.
+        // The total exceeds the engine's buffers, and each message differs from its neighbours.
         for number in 0..<1000 {
             let text = "\(number) " + String(repeating: "m", count: number * 7 % 3000)
             far[number % 2].write(text)
@@ -244,7 +244,7 @@ import VirtualIP
         far.write("first")
         bench.receive(Slot(0), limit: Scratch.headCapacity)
         #expect(try bench.await() == .received(Slot(0), "first"))
-        // Much more than is received while nobody asks for it.
+        // This is far more than the engine receives ahead without being asked.
         let count = 32 << 20
         let kilobyte = String(repeating: "b", count: 1024)
         let writer = try Thread(name: "writer") { far.write(String(repeating: kilobyte, count: count / 1024)) }
@@ -266,7 +266,7 @@ import VirtualIP
         let bench = try EngineBench.make(engine)
         let far = try bench.adoptPair(as: Slot(0))
         var sent: [UInt8] = []
-        // Until the kernel takes no more, in parts that are gathered.
+        // Send parts that are small enough to be batched, until the kernel accepts no more.
         for number in 0..<4096 {
             let part = [UInt8](repeating: UInt8(truncatingIfNeeded: number), count: 3000)
             sent += part
@@ -279,7 +279,7 @@ import VirtualIP
         #expect(!bench.isSending(Slot(0)))
     }
 
-    /// More than are sent one by one, among them one that fails and one that has to wait.
+    /// Makes enough sends to be batched, including one that fails and one that would block.
     @Test(arguments: engines) func eachSendOfATurnHasAnOutcomeOfItsOwn(_ engine: EngineChoice) throws {
         let bench = try EngineBench.make(engine)
         let slots = (0..<7).map { Slot($0) }

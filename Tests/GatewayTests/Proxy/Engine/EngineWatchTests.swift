@@ -2,9 +2,10 @@ import Gateway
 import Posix
 import Testing
 
-/// What each engine tells of peers from which nothing is to be received for now.
+/// The events that each engine reports for a connection while no receive is pending.
 @Suite struct EngineWatchTests {
-    /// After `count` bytes that nobody asked for: few are held, and more stay with the kernel.
+    /// The peer sends `count` unrequested bytes before it closes. The engine buffers a small amount and leaves more in
+    /// the kernel.
     @Test(arguments: EngineBench.engines, [0, 4, 100_000]) func theEndIsToldOnce(_ engine: EngineChoice, count: Int)
         throws
     {
@@ -53,11 +54,12 @@ import Testing
         #expect(try bench.await() == .detached(Slot(0)))
     }
 
-    /// What comes before a request is no answer to it, wherever it is then: unread, received by the kernel, or in its queue.
+    /// Input that precedes a request is not its response, whether the input is unread, already received by the kernel
+    /// for the engine, or still in the socket's queue.
     @Test(arguments: EngineBench.engines, ["", "held", "queued", "at last"])
     func whoHasSpokenIsNotAskedAgain(_ engine: EngineChoice, surplus: String) throws {
         let bench = try EngineBench.make(engine)
-        // A slot of a backend.
+        // Slot 5 is in the range of backend connections.
         let far = try bench.adoptPair(as: Slot(5))
         bench.receive(Slot(5), limit: Scratch.headCapacity)
         for _ in 0..<3 { #expect(try bench.poll() == nil) }

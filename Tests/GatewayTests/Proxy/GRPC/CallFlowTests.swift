@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// gRPC calls as a worker sees them, whatever they came over.
+/// How a worker handles gRPC calls, regardless of the HTTP version that they arrive over.
 @Suite struct CallFlowTests {
     private static let fields = ["TE: trailers", "Content-Type: application/grpc"]
 
@@ -57,7 +57,7 @@ import Testing
         #expect(try client.response(3).reset == 2, "other responses have no status that could show it")
     }
 
-    /// What a client may not do with other requests: to say nothing for long while it has not sent all.
+    /// Unlike other clients, a gRPC client may stay silent for a long time before its request body is complete.
     @Test func eitherSideMayBeSilentWhileTheOtherSpeaks() throws {
         let backend = try TestBackend { wire, backend in
             _ = try wire.bytes(through: "\r\n\r\n")
@@ -72,10 +72,11 @@ import Testing
         let caller = try gateway.connect()
         try caller.send(begin + Self.fields.map { "\($0)\r\n" }.joined() + "\r\n")
         _ = try caller.bytes(through: "1\r\na\r\n")
-        // It begins to be silent later, and is told so when its time is over.
+        // This plain request goes silent later than the call, so its timeout shows that the call has outlived the
+        // limit.
         let other = try gateway.connect()
         try other.send(begin + "\r\n")
-        // Its answer is cut short, unless the backend has not begun it by then.
+        // The response is truncated, or is a 408 if the backend has not started it by then.
         let answer = try? other.message()
         #expect(answer == nil || answer?.status == 408)
         backend.go()

@@ -3,9 +3,9 @@ import Posix
 import Synchronization
 import Testing
 
-/// Which gRPC calls go to another backend for their status.
+/// Retries of gRPC calls based on their `grpc-status`.
 @Suite struct CallRetryTests {
-    /// Two backends. Whichever is asked first fails the call; with `failures` 2, the other one does, too.
+    /// Creates backends that share one call counter. The first `failures` calls fail, whichever backend receives them.
     private final class Service: Sendable {
         let calls = Atomic(0)
 
@@ -37,7 +37,7 @@ import Testing
             """.utf8)
     }
 
-    /// The status that the client gets, and how often the call reached a backend.
+    /// Returns the gRPC status that the client receives and the number of attempts that reached a backend.
     private static func call(
         failingWith status: String = "14", failures: Int = 1, isBegun: Bool = false, pieces: Int = 1,
         upstream: String = "grpcStatuses: ['UNAVAILABLE']", route: String = ""

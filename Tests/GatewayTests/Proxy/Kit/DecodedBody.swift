@@ -1,8 +1,8 @@
 import CCompression
 
-/// What a client makes of a body: as much of it as can be read from the bytes that are there.
+/// Decompresses a body as a client would, as far as the bytes received so far allow.
 enum DecodedBody {
-    /// Nil for bytes that are nothing of the coding.
+    /// Returns nil if the bytes are not valid in the given content coding.
     static func of(_ bytes: [UInt8], _ coding: String?) -> [UInt8]? {
         switch coding {
         case "gzip": gunzipped(bytes)

@@ -5,7 +5,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// An engine for tests, whichever it is, with completions turned into comparable values.
+/// Wraps any engine for tests and turns its completions into comparable values.
 class EngineBench {
     static let engines: [EngineChoice] = [.epoll, .ioUring]
 
@@ -25,8 +25,8 @@ class EngineBench {
         switch engine {
         case .ioUring:
             let bench = EngineBenchOf<RingEngine>()
-            // It lives as long as the process: the end of a ring interrupts a blocking call of the thread that made it,
-            // which would be one of another test.
+            // Leak the engine on purpose: destroying an io_uring interrupts a blocking call on the thread that created
+            // it, which by then would be running another test.
             return Unmanaged.passRetained(bench).takeUnretainedValue()
         case .epoll, .auto: return EngineBenchOf<EpollEngine>()
         }
@@ -70,7 +70,7 @@ class EngineBench {
         return FarEnd(ends[1])
     }
 
-    /// The next completion, or nil when none comes for long.
+    /// Returns the next completion, or nil if none arrives within twenty seconds.
     func await() throws -> Seen? {
         let deadline = Instant.now() + .seconds(20)
         while Instant.now() < deadline {
@@ -80,7 +80,7 @@ class EngineBench {
         return nil
     }
 
-    /// What can be completed without waiting.
+    /// Returns the next completion that is available without blocking.
     func poll() throws -> Seen? {
         try wait(until: .zero)
         return take()
@@ -94,7 +94,7 @@ private final class EngineBenchOf<E: Engine & ~Copyable>: EngineBench {
     private let wake: WakeEvent
 
     override init() {
-        // As a worker does: not every way to send can leave the signal out.
+        // Ignore SIGPIPE as a worker does, because not every way of sending can suppress the signal.
         ignoreBrokenPipes()
         do {
             let wake = try WakeEvent()
@@ -169,7 +169,7 @@ private final class EngineBenchOf<E: Engine & ~Copyable>: EngineBench {
     }
 }
 
-/// The other end of a socket pair.
+/// The test's end of a socket pair whose other end belongs to an engine.
 final class FarEnd: Sendable {
     private let descriptor: Int32
 
@@ -189,7 +189,7 @@ final class FarEnd: Sendable {
         }
     }
 
-    /// Sends as much as the kernel takes.
+    /// Sends as much as the kernel accepts without blocking.
     func fill() {
         let bytes = [UInt8](repeating: 0x78, count: 1 << 14)
         while Glibc.send(descriptor, bytes, bytes.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)) > 0 {}
@@ -197,7 +197,7 @@ final class FarEnd: Sendable {
 
     func finish() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-    /// Reads `count` bytes, calling `meanwhile` whenever none are there.
+    /// Reads `count` bytes, calling `whileWaiting` whenever no input is available.
     func bytes(_ count: Int, _ meanwhile: () -> Void) -> [UInt8] {
         var buffer = [UInt8](repeating: 0, count: 1 << 16)
         var all: [UInt8] = []
@@ -212,6 +212,5 @@ final class FarEnd: Sendable {
 
     func read(_ count: Int, _ meanwhile: () -> Void) -> Int { bytes(count, meanwhile).count }
 
-    /// Everything up to the end.
     func rest(_ meanwhile: () -> Void) -> String { String(decoding: bytes(.max, meanwhile), as: UTF8.self) }
 }

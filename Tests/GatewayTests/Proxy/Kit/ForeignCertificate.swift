@@ -2,12 +2,12 @@ import COpenSSL
 import Posix
 import TLS
 
-/// A certificate of a kind that the project itself never makes.
+/// A certificate built directly with OpenSSL, with subjects and chains that gwnode itself never issues.
 final class ForeignCertificate {
     private let certificate: OpaquePointer
     private let key: OpaquePointer
 
-    /// - Parameter issuer: nil when it signs itself.
+    /// - Parameter issuer: Nil for a self-signed certificate.
     init(_ subject: [(field: String, value: String)], issuer: ForeignCertificate? = nil, isAuthority: Bool = false) {
         certificate = X509_new()
         key = gw_new_key()

@@ -1,11 +1,12 @@
 import Gateway
 import TLS
 
-/// A backend that must not be believed.
+/// The kinds of backend with which a TLS handshake must fail.
 enum Impostor: String, CaseIterable {
     case expired, early, otherName, selfSigned, stranger, plain, closing, silent
 
-    /// One that would be right for `name` but for what it is. Its files are in the directory of `secrets`.
+    /// Starts a backend that would be valid for `name` except for this one defect. Its files are in the directory of
+    /// `pki`.
     func backend(_ secrets: TestSecrets, for name: String) throws -> TestBackend {
         switch self {
         case .expired: try secrets.issue(rawValue, for: [name], days: -3)
@@ -26,7 +27,7 @@ enum Impostor: String, CaseIterable {
             named: rawValue, secured: try secrets.server { $0.certificates = [secrets.pair(rawValue)] })
     }
 
-    /// What is said of it.
+    /// The text that the gateway's error message must contain.
     var reason: String {
         switch self {
         case .expired: "its certificate expired on 20"

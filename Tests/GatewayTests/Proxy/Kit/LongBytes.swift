@@ -1,8 +1,9 @@
 import Glibc
 
-/// Tests are compiled without the optimiser, where a loop over a megabyte takes longer than its way through a gateway.
+/// Fast helpers for large byte arrays. Tests are compiled without optimisation, where looping over a megabyte takes
+/// longer than proxying it.
 extension [UInt8] {
-    /// `unit` again and again, cut off after `count` bytes.
+    /// Repeats `unit` and truncates the result to `count` bytes.
     static func cycling(_ unit: [UInt8], count: Int) -> [UInt8] {
         precondition(!unit.isEmpty || count == 0)
         var bytes = unit
@@ -10,7 +11,7 @@ extension [UInt8] {
         return Array(bytes[..<count])
     }
 
-    /// Each byte is `step` more than the one before it.
+    /// Returns `count` bytes, each `step` greater than the previous one, wrapping around.
     static func counting(by step: Int, count: Int) -> [UInt8] {
         let unit: [UInt8] = (0..<256).map { UInt8(truncatingIfNeeded: $0 * step) }
         return cycling(unit, count: count)

@@ -1,12 +1,12 @@
 import TLS
 
-/// A client and a listener that shake hands without a network.
+/// Runs a TLS handshake between a client and a listener in memory, without sockets.
 final class MemoryHandshake {
     private let settings: (TLSClient, TLSServer)
     private let wires: (client: TLSWire, server: TLSWire)
     private let client: TLSLink
     private let server: TLSLink
-    /// What the listener has against it, and how it tells the operator.
+    /// The listener's handshake error, if any. `explanation` is the message that the operator would see.
     private(set) var fault: HandshakeFault?
     private(set) var explanation = ""
 
@@ -39,7 +39,7 @@ final class MemoryHandshake {
     var isResumed: Bool { server.isResumed }
     var session: TLSClientSession? { client.takeSession() }
 
-    /// The subject that backends would be told.
+    /// The subject of the client certificate, as it would be forwarded to backends.
     var subject: String {
         withUnsafeTemporaryAllocation(byteCount: TLSLink.subjectBytes, alignment: 1) { buffer in
             let count = server.peerSubject(into: buffer)
@@ -47,7 +47,7 @@ final class MemoryHandshake {
         }
     }
 
-    /// One end takes what the other has sent, and answers.
+    /// Feeds the peer's bytes to one side and returns that side's output.
     private static func step(
         _ link: TLSLink, _ wire: TLSWire, _ bytes: [UInt8], failed: (HandshakeFault) -> Void
     ) -> [UInt8] {
@@ -57,7 +57,7 @@ final class MemoryHandshake {
             case .failed(let fault): failed(fault)
             case .waits: break
             case .done:
-                // Tickets come behind the handshake.
+                // Session tickets arrive after the handshake.
                 withUnsafeTemporaryAllocation(byteCount: 1 << 10, alignment: 1) { _ = link.read(into: $0) }
             }
             wire.offer(UnsafeRawBufferPointer(start: nil, count: 0))

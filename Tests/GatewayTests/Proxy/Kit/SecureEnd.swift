@@ -2,7 +2,7 @@ import Posix
 import Synchronization
 import TLS
 
-/// A test's end of a secured connection. One thread may send while another receives.
+/// The test's side of a TLS connection. One thread may send while another receives.
 final class SecureEnd {
     enum Failure: Error, Equatable {
         case handshake(HandshakeFault)
@@ -13,13 +13,13 @@ final class SecureEnd {
     private let settings: AnyObject
     private let wire: TLSWire
     private let link: TLSLink
-    /// OpenSSL wants one thread at a time for each connection.
+    /// OpenSSL allows only one thread at a time per connection.
     private let turn = Mutex(())
     private(set) var hasEnded = false
-    /// Plain text that came with the last bytes of the handshake.
+    /// Application data that arrived with the last bytes of the handshake.
     private var early: [UInt8] = []
 
-    /// What a later connection can resume; nil when the server gave nothing.
+    /// The session that a later connection can resume, or nil if the server issued none.
     var session: TLSClientSession? { link.takeSession() }
 
     init(
@@ -35,7 +35,7 @@ final class SecureEnd {
         if let session { link.resume(session) }
     }
 
-    /// The end of a backend.
+    /// Creates the server side, for use in a test backend.
     init(serving server: TLSServer) throws {
         settings = server
         wire = try TLSWire(capacity: 64 << 20)
@@ -45,7 +45,7 @@ final class SecureEnd {
 
     deinit { link.free() }
 
-    /// The subject of the certificate that the other end has shown; empty without one.
+    /// The subject of the peer's certificate, or an empty string if the peer presented none.
     var peerSubject: String {
         withUnsafeTemporaryAllocation(byteCount: 1024, alignment: 1) { buffer in
             let count = link.peerSubject(into: buffer)
@@ -53,7 +53,7 @@ final class SecureEnd {
         }
     }
 
-    /// Plain text that came with the end of the handshake.
+    /// Returns and clears the application data that arrived with the end of the handshake.
     func takeEarly() -> [UInt8] {
         defer { early = [] }
         return early
@@ -113,7 +113,7 @@ final class SecureEnd {
         }
     }
 
-    /// Says that nothing more comes.
+    /// Returns the bytes of a close_notify alert.
     func end() -> [UInt8] {
         turn.withLock { _ in
             link.sayEnd()

@@ -4,7 +4,7 @@ import Synchronization
 import TLS
 import Waiting
 
-/// A backend on a port of its own, with a thread for each connection.
+/// A scripted backend that listens on its own port and uses one thread per connection.
 final class TestBackend: Sendable {
     private let acceptor: Acceptor
     private let state = Mutex(State())
@@ -12,14 +12,14 @@ final class TestBackend: Sendable {
 
     private struct State {
         var connections = 0
-        /// Of those that are secured: how many resumed a session, and what the others showed.
+        /// The number of TLS connections that resumed a session.
         var resumed = 0
         var subjects: [String] = []
         var requests: [Wire.Message] = []
         var mayGo = false
     }
 
-    /// Serves each connection with `serve`, and closes it when that returns or throws. With `server` over TLS.
+    /// Serves each connection with `serve` and closes it when `serve` returns or throws. Uses TLS if `server` is given.
     init(
         at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
         _ serve: @escaping @Sendable (Wire, TestBackend) throws -> Void
@@ -29,7 +29,7 @@ final class TestBackend: Sendable {
         try acceptor.serve { [self] in run(Wire($0), serve) }
     }
 
-    /// Answers each request of a connection with what `answer` returns.
+    /// Responds to each request with the text that `respond` returns.
     convenience init(
         at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
         answering answer: @escaping @Sendable (Wire.Message) -> String
@@ -43,7 +43,7 @@ final class TestBackend: Sendable {
         }
     }
 
-    /// Answers 200 with `name` as body.
+    /// Responds to each request with status 200 and `name` as the body.
     convenience init(
         named name: String, at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil
     ) throws {
@@ -74,13 +74,13 @@ final class TestBackend: Sendable {
     var resumedCount: Int { state.withLock { $0.resumed } }
     var subjects: [String] { state.withLock { $0.subjects } }
 
-    /// Lets a connection go on that waits in `waitForGo`.
+    /// Unblocks all current and future calls of `waitForRelease`.
     func go() { state.withLock { $0.mayGo = true } }
 
-    /// Waits, at most twenty seconds, for the test to call `go`.
+    /// Waits up to twenty seconds for a call of `release`.
     func waitForGo() -> Bool { wait { $0.mayGo } }
 
-    /// The same until so many requests are recorded.
+    /// Waits up to twenty seconds until `count` requests have been recorded.
     func waitForRequests(_ count: Int) -> Bool { wait { $0.requests.count >= count } }
 
     private func wait(until condition: (State) -> Bool) -> Bool {

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 extension Consumers {
-    /// As a cluster has them after these changes.
+    /// Returns the consumers that a cluster has after applying these changes.
     static func after(_ changes: [(name: String, change: ConsumerChange.Change)]) -> Consumers {
         var state = ClusterState()
         let time = WallTime(millisecondsSince1970: 0)

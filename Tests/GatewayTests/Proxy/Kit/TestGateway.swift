@@ -12,7 +12,7 @@ final class TestGateway {
     let listener: ListenerID
     private(set) var registry: RuntimeRegistry
     private var generation: UInt64 = 1
-    /// Nil: clients speak plain HTTP.
+    /// The certificates of the TLS listener, or nil if clients use plain HTTP.
     let secrets: TestSecrets?
 
     /// Routes `/` to `backends`.
@@ -53,10 +53,11 @@ final class TestGateway {
 
     deinit { pool.stop() }
 
-    /// A worker that ends looks at every place that it has, so that each one costs every test time.
+    /// Small limits, because a stopping worker scans all of its slots, which adds time to every test.
     static let limits = ProxyLimits(clients: 4096, streams: 4096, upstreamConnections: 1024, idlePerBackend: 64)
 
-    /// A backend's thread can stall for longer than the standard allows for a handshake of TLS or HTTP/2.
+    /// Long timeouts, because a backend's thread can stall for longer than the default allows for a TLS or HTTP/2
+    /// handshake.
     static let timeouts = UpstreamTimeouts(connect: .seconds(20), response: .seconds(60), idle: .seconds(60))
 
     static func configuration(
@@ -85,7 +86,7 @@ final class TestGateway {
                 cacheNodes: cacheNodes, isUsable: isUsable))
     }
 
-    /// What backends are told.
+    /// The scheme that the gateway reports to backends.
     var scheme: String { secrets == nil ? "http" : "https" }
 
     var publishedGeneration: UInt64 { generation }
@@ -96,7 +97,7 @@ final class TestGateway {
         return wire
     }
 
-    /// Requests under way at a backend, by the counter that balancing uses.
+    /// Returns the number of in-flight requests at a backend, from the counter that load balancing uses.
     func activeRequests(_ backend: SocketAddress) -> Int {
         let runtime = registry.runtime(BackendKey(upstream: "main", address: backend))
         return runtime?.counters.pointee.activeRequests.load(ordering: .acquiring) ?? -1
@@ -122,10 +123,10 @@ final class TestGateway {
         registry.runtime(BackendKey(upstream: "main", address: backend))?.counters
     }
 
-    /// Waits until `condition` holds, at most twenty seconds.
+    /// Waits up to twenty seconds for `condition` to become true.
     func wait(_ condition: () -> Bool) -> Bool { becomesTrue(condition) }
 
-    /// The same for a condition that makes requests until time has changed their answer.
+    /// Polls a condition that sends requests whose responses change over time. Throws after twenty seconds.
     func keepAsking(until condition: () throws -> Bool) throws {
         guard try becomesTrue(every: 20, condition) else {
             throw Wire.Failure.timedOut("the answer does not change")

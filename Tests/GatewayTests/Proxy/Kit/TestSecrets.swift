@@ -3,18 +3,18 @@ import Glibc
 import Posix
 import TLS
 
-/// Certificates of a test in a directory of its own: an authority, and a server's.
+/// A CA and a server certificate for one test, stored in a temporary directory.
 final class TestSecrets {
     let directory: String
     private let authority: CertificateAuthority
     let tickets = TicketKeys()
 
-    /// With this variable in the environment all tests of the data path speak TLS with the gateway.
+    /// If `GWNODE_TEST_TLS` is set, all data path tests connect to the gateway over TLS.
     static let areForAll = getenv("GWNODE_TEST_TLS") != nil
     static var scheme: String { areForAll ? "https" : "http" }
     static var forAll: TestSecrets? { areForAll ? try? TestSecrets() : nil }
 
-    /// A certificate for `names`, or more of them.
+    /// Creates the CA and a server certificate that is valid for `names`.
     init(_ names: [String] = ["test"], days: Int = 10) throws {
         var template = Array("/tmp/gwnode-test-XXXXXX".utf8CString)
         directory = template.withUnsafeMutableBufferPointer { String(cString: mkdtemp($0.baseAddress!)) }
@@ -49,7 +49,6 @@ final class TestSecrets {
         return pair
     }
 
-    /// A certificate that nobody else has signed.
     func signItself(_ file: String, for name: String) throws {
         let (own, key) = try CertificateAuthority.make(name: name, days: 10)
         try replaceFile(pair(file).certificate, with: own.certificate.text)

@@ -3,19 +3,19 @@ import Glibc
 import Posix
 import Testing
 
-/// A blocking socket of a test, which gives up after a minute, and reads HTTP messages naively.
+/// A blocking socket for tests, with a one-minute timeout and a naive HTTP/1.1 message reader.
 final class Wire: @unchecked Sendable {
     struct Message: Equatable {
         var startLine: String
         var fields: [String]
         var body: [UInt8]
-        /// The body's bytes as they came, with chunk framing.
+        /// The body as it was received, including chunk framing.
         var rawBody: [UInt8]
 
         var text: String { String(decoding: body, as: UTF8.self) }
         var status: Int { Int(startLine.split(separator: " ").dropFirst().first ?? "") ?? 0 }
 
-        /// The value of a field, by its name in any case.
+        /// The first value of the field with this name, compared case-insensitively.
         subscript(name: String) -> String? { all(name).first }
 
         func all(_ name: String) -> [String] {
@@ -30,7 +30,7 @@ final class Wire: @unchecked Sendable {
     }
 
     enum Failure: Error, Equatable {
-        /// The peer closed in the middle of a message, with what came of it.
+        /// The peer closed in the middle of a message. The payload is the partial data.
         case closed(String)
         case reset
         case timedOut(String)
@@ -38,14 +38,14 @@ final class Wire: @unchecked Sendable {
 
     private let descriptor: Int32
     private var buffer: [UInt8] = []
-    /// Nil: what passes is plain.
+    /// Nil for a plain-text connection.
     private var secured: SecureEnd?
 
     init(_ descriptor: Int32) {
         self.descriptor = descriptor
         let flags = fcntl(descriptor, F_GETFL)
         _ = fcntl(descriptor, F_SETFL, flags & ~O_NONBLOCK)
-        // Long heads take a sanitized build on a busy machine half of that.
+        // A sanitized build on a busy machine needs half of this time for long heads.
         setTimeout(seconds: 60)
         Socket.setNoDelay(descriptor)
     }
@@ -67,13 +67,13 @@ final class Wire: @unchecked Sendable {
 
     func send(_ text: String) throws { try send(Array(text.utf8)) }
 
-    /// Shakes hands.
+    /// Performs the TLS handshake. All later traffic is encrypted.
     func secure(_ end: SecureEnd) throws {
         secured = end
         try end.shakeHands(
             send: { try sendRaw($0) },
             receive: {
-                // What came in the clear may have brought the first of it.
+                // An earlier plain-text read may already have buffered the start of the handshake.
                 defer { buffer = [] }
                 return buffer.isEmpty ? try receiveRaw() : buffer
             })
@@ -81,14 +81,14 @@ final class Wire: @unchecked Sendable {
 
     func send(_ bytes: [UInt8]) throws { try sendRaw(secured?.encrypt(bytes) ?? bytes) }
 
-    /// In blocks: of an answer that nobody reads, only the beginning is ever made.
+    /// Sends in blocks of 1 MB, so that a large body that the peer never reads is never allocated in full.
     func send(repeating byte: UInt8, count: Int) throws {
         let block = [UInt8](repeating: byte, count: 1 << 20)
         for _ in 0..<count / block.count { try send(block) }
         try send(Array(block[..<(count % block.count)]))
     }
 
-    /// Past TLS.
+    /// Sends the bytes unencrypted, bypassing TLS.
     func sendRaw(_ bytes: [UInt8]) throws {
         var sent = 0
         while sent < bytes.count {
@@ -100,13 +100,13 @@ final class Wire: @unchecked Sendable {
         }
     }
 
-    /// Whether bytes, or the end, come within that time.
+    /// Returns whether data or EOF arrives within the time limit.
     func hasInput(withinMilliseconds limit: Int32) -> Bool {
         var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         return poll(&waiting, 1, limit) > 0
     }
 
-    /// Sends as much as the kernel takes at once and returns how much that was.
+    /// Sends as much as the kernel accepts without blocking and returns the number of bytes sent.
     func sendSome(_ bytes: [UInt8]) -> Int {
         bytes.withUnsafeBytes {
             max(0, Glibc.send(descriptor, $0.baseAddress!, bytes.count, Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT)))
@@ -118,16 +118,17 @@ final class Wire: @unchecked Sendable {
         shutdown(descriptor, Int32(SHUT_WR))
     }
 
-    /// The same without a word of TLS.
+    /// Sends a FIN without a preceding TLS close_notify.
     func finishPastTLS() { shutdown(descriptor, Int32(SHUT_WR)) }
 
-    /// Makes the close that follows a reset.
+    /// Makes the eventual close send a TCP RST.
     func resetOnClose() {
         var option = Glibc.linger(l_onoff: 1, l_linger: 0)
         setsockopt(descriptor, SOL_SOCKET, SO_LINGER, &option, socklen_t(MemoryLayout<Glibc.linger>.size))
     }
 
-    /// A head with the body that its fields announce. `hasBody` false: as for a response to HEAD.
+    /// Reads a head and the body that its fields announce. Pass false for `hasBody` to read only the head, as for a
+    /// response to HEAD.
     func message(hasBody: Bool = true) throws -> Message {
         let lines = Wire.lines(of: try bytes(through: "\r\n\r\n"))
         var message = Message(startLine: lines[0], fields: Array(lines.dropFirst()), body: [], rawBody: [])
@@ -158,7 +159,7 @@ final class Wire: @unchecked Sendable {
         return lines
     }
 
-    /// By the C library, as tests are compiled without the optimiser.
+    /// Uses the C library, because tests are compiled without optimisation.
     private static func place(of mark: [UInt8], in bytes: [UInt8], from start: Int) -> Int? {
         bytes.withUnsafeBytes { (all: UnsafeRawBufferPointer) -> Int? in
             guard let base = all.baseAddress else { return nil }
@@ -194,7 +195,7 @@ final class Wire: @unchecked Sendable {
         }
     }
 
-    /// All bytes to the peer's FIN.
+    /// Reads all bytes until the peer closes.
     func rest() throws -> [UInt8] {
         while try fill() {}
         defer { buffer = [] }
@@ -219,7 +220,7 @@ final class Wire: @unchecked Sendable {
         }
     }
 
-    /// False at the peer's end.
+    /// Returns false at EOF.
     private func fill() throws -> Bool {
         guard let secured else {
             let part = try receiveRaw()
@@ -241,7 +242,7 @@ final class Wire: @unchecked Sendable {
         return false
     }
 
-    /// Empty at the peer's FIN.
+    /// Returns an empty array at EOF.
     private func receiveRaw() throws -> [UInt8] {
         var part = [UInt8](repeating: 0, count: 1 << 16)
         var count: Int

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Who may ask: addresses, and pages of other origins.
+/// Access control by client IP address, and CORS.
 @Suite struct AccessFlowTests {
     private func network(_ address: String, _ length: Int) throws -> IPNetwork {
         let address = try #require(IPAddress(address))
@@ -24,7 +24,7 @@ import Testing
     @Test func withoutAllowedNetworksAllOthersAreServed() throws {
         let bench = try RouteBench(RouteBehavior(deny: [try network("10.0.0.0", 8)]))
         #expect(try bench.ask("/", fields: ["X-Forwarded-For: 192.0.2.1"]).status == 200)
-        // Whoever is in front of the trusted proxy counts, not whom that one names.
+        // The client is the last hop before the trusted proxy, not an address that this hop claims.
         #expect(try bench.ask("/", fields: ["X-Forwarded-For: 192.0.2.1, 10.0.0.1"]).status == 403)
     }
 
@@ -116,7 +116,7 @@ import Testing
         #expect(preflight["Access-Control-Allow-Headers"] == "x-a,x-b")
     }
 
-    /// Otherwise browsers hide what happened.
+    /// Without the CORS headers, browsers hide the error from the page.
     @Test func errorsOfTheGatewayHaveTheFieldsToo() throws {
         let refusing = RouteBehavior(
             securityHeaders: true, allow: [try network("10.0.0.0", 8)], cors: AccessFlowTests.shop, bodyBytes: 1)

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// What the gateway answers by itself.
+/// Responses that the gateway generates itself: redirects, static responses and errors.
 @Suite struct AnswerFlowTests {
     private func redirect(_ to: String, path: String = "/", status: Int = 301) throws -> RouteBench {
         try RouteBench([
@@ -28,7 +28,7 @@ import Testing
         #expect(response.status == 301 && response.all("Location") == [location])
     }
 
-    /// Two slashes would name a host, which anybody could choose.
+    /// A Location that starts with two slashes would name a host of the client's choice (an open redirect).
     @Test(arguments: [
         ("{path}", "//evil.test/x", "/evil.test/x"), ("/{path}", "/evil.test", "/evil.test"),
         ("/{path}", "//evil.test", "/evil.test"), ("{rest}", "/old//evil.test", "/evil.test"), ("{rest}", "/old", "/"),
@@ -100,7 +100,7 @@ import Testing
         #expect(response.status == 404 && response["Content-Type"] == type && response.text.hasPrefix(begin))
     }
 
-    /// Once the request is under way, what is kept of it says what the client accepts.
+    /// Once the request has been forwarded, the Accept header is read from the replay buffer.
     @Test func errorsOfBackendsHaveThatFormToo() throws {
         let gone = try closed()
         let bench = try RouteBench([Route(path: "/", upstream: "gone")], others: [("gone", gone)])
@@ -110,7 +110,7 @@ import Testing
         #expect(response.text.contains("upstream gone") && response.text.hasSuffix(",\"requestId\":\"\(id)\"}\n"))
     }
 
-    /// One that closes each connection without an answer.
+    /// A backend that closes each connection without responding.
     private func closed() throws -> TestBackend { try TestBackend { $1.record(try $0.message()) } }
 
     @Test func errorPagesTakeTheGatewaysPlaceAndBackendsWhereToldTo() throws {

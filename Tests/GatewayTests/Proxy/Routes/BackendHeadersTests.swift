@@ -2,12 +2,12 @@ import Gateway
 import Posix
 import Testing
 
-/// The cache and rate limits read a request as its backend does. Each random request also goes through a gateway that has
-/// neither, and what the backend receives from that one is the oracle.
+/// The cache and rate limits must see a request's headers as its backend does. Each random request also goes through a
+/// gateway that has neither, and the request that the backend receives from that gateway is the oracle.
 @Suite struct BackendHeadersTests {
     enum Trust: CaseIterable { case nobody, xForwardedFor, forwarded }
 
-    /// Route N varies and counts by the Nth of these.
+    /// Route N uses the Nth header name for Vary and as its rate limit key.
     private static let names = [
         "X-Plain", "X-Tenant", "X-Mail", "X-Forwarded-User", "X-Forwarded-Port", "X-Forwarded-Prefix",
         "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-For", "X-Real-IP", "Forwarded", "X-Consumer-Name",
@@ -60,10 +60,11 @@ import Testing
         }
     }
 
-    /// The gateway makes request IDs of 32 digits, which differ for every request.
+    /// Generated request IDs have 32 hex digits and differ for every request.
     private static func isGenerated(_ value: String) -> Bool { value.count == 32 && value.allSatisfy(\.isHexDigit) }
 
-    /// Its pages are public, and depend on one header and on the URL that the forwarding headers describe.
+    /// A backend whose responses are public and depend on one header and on the URL that the forwarding headers
+    /// describe.
     private static func backend() throws -> TestBackend {
         try TestBackend(answering: { request in
             let name = String(request.startLine.split(separator: "?")[1].prefix { $0 != " " })

@@ -2,7 +2,8 @@ import Gateway
 import Posix
 import Testing
 
-/// A trusted proxy tells the backend which URL the client asked for, and sometimes who the client is.
+/// Caching behind a trusted proxy, whose headers tell the backend which URL the client requested and sometimes who the
+/// client is.
 @Suite struct CacheBehindProxyTests {
     private static func bench() throws -> RouteBench {
         try RouteBench(

@@ -2,25 +2,26 @@ import Gateway
 import Posix
 import Testing
 
-/// What RFC 9111 and RFC 5861 say of an answer that is in the cache, section by section, through a real worker.
+/// The rules of RFC 9111 and RFC 5861 for a response that is already cached, section by section, tested through a real
+/// worker.
 @Suite struct CacheCourseTests {
     struct Step: Sendable {
         var method = "GET"
         var fields: [String] = []
-        /// What the backend answers; nil: it is not asked.
+        /// The backend's response, or nil if the request must not reach the backend.
         var backend: String?
-        /// Lines that the backend gets.
+        /// Field lines that the backend must receive.
         var told: [String] = []
         var status = 200
         var text = "old"
-        /// Lines that the client gets, and names that it does not.
+        /// Field lines that the client must receive. `clientLacks` lists field names that must be absent.
         var gets: [String] = []
         var lacks: [String] = []
     }
 
     struct Course: Sendable, CustomTestStringConvertible {
         let section: String
-        /// Of the first answer, which is fresh for a second unless they say otherwise.
+        /// The fields of the first response, which is fresh for one second unless they say otherwise.
         let fields: String
         let steps: [Step]
         var isStale = true
@@ -102,7 +103,7 @@ import Testing
         let gateway = try CacheFlowTests.gateway(backend)
         let client = try gateway.connect()
         #expect(try client.get()["Cache-Status"] == "gwnode; fwd=uri-miss; stored")
-        // Only time makes it stale.
+        // The only way to make the response stale is to wait.
         let end = Instant.now() + .milliseconds(1100)
         if course.isStale { _ = gateway.wait { Instant.now() > end } }
         for step in course.steps {
@@ -117,7 +118,7 @@ import Testing
         }
     }
 
-    /// RFC 5861 section 3. `CacheNodesTests` shows that the first client does not wait either.
+    /// RFC 5861 section 3. `PeerCacheTests` shows that the first client does not wait either.
     @Test func othersGetTheStaleAnswerWhileItIsRevalidated() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())

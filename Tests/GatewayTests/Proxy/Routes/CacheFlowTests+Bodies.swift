@@ -37,7 +37,7 @@ extension CacheFlowTests {
         #expect(backend.requests.count == 1)
     }
 
-    /// Each client gets what it can read, and each form is made once.
+    /// Each client gets a coding that it accepts, and each variant is compressed only once.
     @Test func compressedPagesAreKeptAsTheyAre() throws {
         let page = (0..<200).map { "<p>Paragraph \($0)</p>\n" }.joined()
         let bench = try Self.bench(
@@ -67,7 +67,7 @@ extension CacheFlowTests {
         }
     }
 
-    /// Ten times as much as there is room for.
+    /// The responses add up to ten times the cache's capacity.
     @Test func memoryHasAnEnd() throws {
         let store = AnswerStore(limit: 200_000)
         let backend = try TestBackend(answering: { _ in
@@ -90,7 +90,7 @@ extension CacheFlowTests {
         #expect(bench.gateway.pool.cache.byteCount > 7000)
     }
 
-    /// Answers on their way may take half of the memory.
+    /// Responses that are still being received may use half of the cache's memory.
     @Test func whatIsOnItsWayHasAnEndToo() throws {
         let backend = try TestBackend(answering: { _ in
             "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 2000\r\n\r\n\(String(repeating: "a", count: 2000))"

@@ -3,9 +3,9 @@ import Posix
 import Synchronization
 import Testing
 
-/// The cache of a route, through a real worker.
+/// Response caching on a route, tested through a real worker.
 @Suite struct CacheFlowTests {
-    /// A backend that answers with the number of its requests.
+    /// A thread-safe counter with which a backend numbers its requests.
     final class Numbers: Sendable {
         private let count = Mutex(0)
 
@@ -26,7 +26,7 @@ import Testing
             answering: "\(fields)Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
     }
 
-    /// The cache adds its own to them.
+    /// The cache adds its own fields on top of the maximum.
     @Test func answerWithAllTheFieldsThatItMayHaveIsAHit() throws {
         let others = (2..<HeadLimits.standardFields).map { "X-\($0): a\r\n" }.joined()
         let bench = try Self.bench("Cache-Control: max-age=60\r\n" + others)
@@ -72,7 +72,7 @@ import Testing
         for _ in 0..<2 { #expect(try bench.ask("/shop/a")["Location"] == "/shop/a/") }
     }
 
-    // What clients ask for.
+    // Conditional and range requests.
 
     @Test func clientsThatHaveItAreToldSo() throws {
         let modified = "Sun, 06 Nov 1994 08:49:37 GMT"
@@ -105,7 +105,7 @@ import Testing
         #expect(bench.backend.requests.count == 1)
     }
 
-    // Stale answers.
+    // Stale responses.
 
     @Test func aStalePageIsConfirmedByTheBackend() throws {
         let numbers = Numbers()
@@ -118,7 +118,7 @@ import Testing
         let gateway = try Self.gateway(backend)
         let client = try gateway.connect()
         #expect(try client.get()["X-Number"] == "1")
-        // It becomes stale by itself.
+        // Poll until the response has become stale.
         var response = try client.get()
         try gateway.keepAsking {
             if response["Cache-Status"]?.contains("hit") != true { return true }
@@ -178,7 +178,7 @@ import Testing
         #expect(try client.get().status == 404)
     }
 
-    // One request for many.
+    // Request coalescing with the cache lock.
 
     @Test func oneRequestBringsThePageForAll() throws {
         let backend = try TestBackend { wire, backend in
@@ -197,7 +197,7 @@ import Testing
         #expect(backend.requests.count == 1)
     }
 
-    /// Whoever waits for a page that can not be kept asks for it himself, all at once.
+    /// If the response turns out to be uncacheable, all waiting requests go to the backend at once.
     @Test func nobodyWaitsForLongForWhatIsNotKept() throws {
         let backend = try TestBackend { wire, backend in
             while true {
@@ -238,7 +238,7 @@ import Testing
         #expect(backend.requests.count == 2)
     }
 
-    // Changes.
+    // Invalidation and purging.
 
     @Test func aChangeIsSeenAtOnce() throws {
         for method in ["POST", "PUT", "PATCH", "DELETE", "MOVE"] {

@@ -8,9 +8,10 @@ import Synchronization
 import TLS
 import Testing
 
-/// Nodes that bring each other what their caches have, each with a real worker.
+/// Nodes that fetch cached responses from each other, each with a real worker.
 @Suite struct CacheNodesTests {
-    /// The port by which others reach a node. It does what Raft does with connections that are not for consensus.
+    /// The port on which peers reach a node. Like the Raft transport, it hands non-consensus connections to the worker
+    /// pool.
     private final class Door: Sendable {
         private let acceptor: Acceptor
         private let isOpen: Mutex<Bool>
@@ -43,7 +44,7 @@ import Testing
         private let secret = SharedSecret.random()
         private let configuration: GatewayConfiguration
 
-        /// - Parameter patience: with another node that is to bring something.
+        /// - Parameter peerTimeout: How long to wait for a peer to start its response.
         init(
             _ configuration: GatewayConfiguration, patience: Nanoseconds = .seconds(20), isOpen: Bool = true,
             visitor: Nanoseconds = .seconds(60)
@@ -61,7 +62,7 @@ import Testing
 
         func client() throws -> TLSClient { try TLSClient(secret) }
 
-        /// From now on it is node `own`, and the other one is node `id`.
+        /// Makes this node `localID` in a cluster whose only other member is `other`, with the ID `id`.
         func meet(_ other: Node, id: UInt64 = 2, own: UInt64 = 1) throws {
             let members = [CacheNodes.Member(id: id, address: other.door.address, client: try other.client())]
             gateway.publish(configuration, cacheNodes: CacheNodes(own: own, members: members))
@@ -77,7 +78,7 @@ import Testing
 
     private static let paths = (0..<40).map { "/page/\($0)" }
 
-    /// A backend that answers with the number of the request.
+    /// A backend whose response body is the sequence number of the request.
     private static func counter(_ fields: String = "Cache-Control: max-age=60\r\n") throws -> TestBackend {
         let count = Mutex(0)
         return try TestBackend(answering: { _ in
@@ -102,7 +103,7 @@ import Testing
         response["Cache-Status"]?.hasSuffix("; detail=other-node") == true
     }
 
-    /// Both have had all pages, and these were purged.
+    /// Returns two nodes that have both cached all paths and then purged them.
     private static func afterPurge(
         _ configuration: GatewayConfiguration, _ backend: TestBackend, isCarriedOutByBoth: Bool = true
     ) throws -> (one: Node, two: Node) {
@@ -137,13 +138,13 @@ import Testing
         for path in Self.paths { #expect(try client.get(path).status == 200) }
         #expect(backend.requests.count == 4 * Self.paths.count - brought)
         #expect(one.statistics.nodeFetchesDone == UInt64(brought) && one.statistics.nodeFetchesFailed == 0)
-        // The questions of nodes are no client's.
+        // Peer fetches do not count as client requests.
         #expect(two.statistics.requests == UInt64(2 * Self.paths.count))
         let label = configuration.routes[0].label
         #expect(two.gateway.wait { two.gateway.measures(route: label).requestCount == two.statistics.requests })
         #expect(backend.requests.allSatisfy { $0["X-Forwarded-Proto"] == "http" && $0["Gwnode-Cache"] == nil })
         #expect(backend.requests.allSatisfy { $0["X-Forwarded-For"]?.hasPrefix("127.0.0.1") == true })
-        // Its tags came along.
+        // The cache tags were transferred with the responses.
         one.gateway.pool.cache.purge(.tag("news"))
         #expect(one.statistics.cachedAnswers == 0)
     }
@@ -281,7 +282,7 @@ import Testing
         #expect(two.statistics.cachedAnswers == Int(one.statistics.nodeFetchesDone))
     }
 
-    /// Each of two nodes wants the other one to fetch, and both have begun to wait.
+    /// Each node treats the other as the owner, and both have started to wait before either port opens.
     @Test func nodesDoNotWaitForEachOther() throws {
         let backend = try Self.counter()
         let configuration = Self.configuration(backend)
@@ -323,13 +324,13 @@ import Testing
         #expect(two.statistics.requests == 0)
     }
 
-    /// A first question takes three round trips: TCP, TLS and the question itself.
+    /// The first peer fetch takes three round trips: TCP, TLS and the request itself.
     @Test func aDistantOwnerHasTimeForAFirstQuestion() {
         #expect(ProxyPauses(amongNodesWith: .wan).owner > .milliseconds(3 * 150))
         #expect(ProxyPauses(amongNodesWith: .fast).owner == ProxyPauses().owner)
     }
 
-    // Whoever connects to the port of a node.
+    // Access to the peer port.
 
     @Test func whoIsNoNodeGetsNothing() throws {
         let backend = try Self.counter()
@@ -344,7 +345,7 @@ import Testing
         let certified = try Wire(to: node.door.address)
         try certified.send(VisitorGreeting.bytes(0))
         #expect(throws: (any Error).self) { try certified.secure(SecureEnd(try TestSecrets().client())) }
-        // A client that says what nodes say is a client.
+        // A client that sends the peer header is still treated as an ordinary client.
         let client = try node.gateway.connect()
         let response = try client.get(fields: "Gwnode-Cache: 0123456789abcdef0000000000000010\r\n")
         #expect(response.status == 200 && response["Cache-Status"] == "gwnode; fwd=uri-miss; stored")
@@ -360,7 +361,7 @@ import Testing
         withExtendedLifetime(node) {}
     }
 
-    /// A node gets only what the cache has or keeps, by the same route.
+    /// A peer can request only what the cache holds or would store, and only through the same route.
     @Test func nodesGetNothingElse() throws {
         let backend = try Self.counter()
         for hasCache in [false, true] {

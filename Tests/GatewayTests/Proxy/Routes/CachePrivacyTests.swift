@@ -3,9 +3,9 @@ import Posix
 import TLS
 import Testing
 
-/// Nobody gets from the cache what is another's.
+/// The cache must never serve one user's response to another user.
 @Suite struct CachePrivacyTests {
-    /// Its pages would be cached for everybody, and say whom the gateway has named.
+    /// A backend that returns the client's identity in a response that would otherwise be cached for everyone.
     private static func greeter() throws -> TestBackend {
         try TestBackend(answering: { request in
             let page = request["X-Consumer-Name"] ?? request["X-Client-Certificate-Subject"] ?? request["cookie"] ?? "-"
@@ -13,7 +13,7 @@ import Testing
         })
     }
 
-    /// The backend gets neither key nor token, so that nothing in its request looks personal.
+    /// The gateway strips the key or token, so nothing in the backend's request looks private.
     @Test func consumersHavePagesOfTheirOwn() throws {
         let backend = try Self.greeter()
         var configuration = TestGateway.configuration([backend.address])
@@ -83,7 +83,7 @@ import Testing
         #expect(try Set(cached).count == 2 && cached == pages(nil))
     }
 
-    /// Whatever two requests differ in by which a backend may choose, each gets its own page.
+    /// Two requests that differ in anything that a backend may select on must each get their own response.
     @Test(arguments: [
         "Cookie: user=N", "Authorization: Basic N", "Accept-Language: N", "X-Tenant: N", "Host: N.test", "/?user=N",
         "/N", "/%4N", "X-Forwarded-Proto: N",
@@ -113,7 +113,7 @@ import Testing
         }
     }
 
-    /// It is for the gateway alone, and the backend chooses without it.
+    /// A field that Connection lists is not forwarded, so the backend selects its response without it.
     @Test func aFieldThatDoesNotGoOnChoosesNoPage() throws {
         let backend = try TestBackend(answering: { request in
             let page = request["X-Tenant"] ?? "-"
@@ -125,7 +125,7 @@ import Testing
         #expect(try client.get(fields: "X-Tenant: 1\r\n").text == "1")
     }
 
-    /// Some backends read it as the field that they name in Vary, others do not.
+    /// Some backends treat `X_Tenant` as the `X-Tenant` that they name in Vary, and others do not.
     @Test(arguments: [true, false]) func aFieldInAnotherSpellingChoosesNoPageForOthers(isRead: Bool) throws {
         let backend = try TestBackend(answering: { request in
             let page = request["X-Tenant"] ?? (isRead ? request["X_Tenant"] : nil) ?? "-"

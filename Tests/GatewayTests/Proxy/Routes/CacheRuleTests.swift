@@ -2,19 +2,19 @@ import Gateway
 import Posix
 import Testing
 
-/// What RFC 9111, RFC 5861 and RFC 9213 say of a shared cache, section by section: each case asks twice. `CacheCourseTests`
-/// has the sections that take more.
+/// The rules of RFC 9111, RFC 5861 and RFC 9213 for a shared cache, section by section. Each case sends two requests.
+/// `CacheScenarioTests` covers the sections that need more.
 @Suite struct CacheRuleTests {
     struct Case: Sendable, CustomTestStringConvertible {
         let section: String
-        /// Fields of the backend's answer.
+        /// The fields of the backend's response.
         let answer: String
         var status = 200
         var method = "GET"
-        /// Fields of the first request, and of the second one.
+        /// The fields of the first request. The second request uses `second`, or the same fields if that is nil.
         var first: [String] = []
         var second: [String]?
-        /// The second one is answered from memory.
+        /// Whether the second request is served from the cache.
         let isKept: Bool
 
         var testDescription: String { "\(section): \(status) \(answer) \(first) \(second ?? first)" }
@@ -42,7 +42,7 @@ import Testing
             section: "9111 3.5", answer: "Cache-Control: public, max-age=60", first: ["Authorization: a"], isKept: true),
         Case(section: "9111 3.5", answer: "Cache-Control: s-maxage=60", first: ["Authorization: a"], isKept: true),
         Case(section: "9111 3.5", answer: "Cache-Control: max-age=60", second: ["Authorization: a"], isKept: false),
-        // Choosing.
+        // Variant selection.
         Case(section: "9111 4.1", answer: "Cache-Control: max-age=60\r\nVary: *", isKept: false),
         Case(section: "9111 4.1", answer: "Cache-Control: max-age=60\r\nVary: X-A", first: ["X-A: 1"], isKept: true),
         Case(
@@ -74,7 +74,7 @@ import Testing
         Case(section: "9111 4.2.3", answer: "Cache-Control: max-age=60\r\nAge: 60", isKept: false),
         Case(section: "9111 4.2.3", answer: "Cache-Control: max-age=60\r\nDate: \(past)", isKept: false),
         Case(section: "9111 4.2.2", answer: "Last-Modified: \(past)", isKept: false),
-        // Directives of requests are advisory, and clients could load the backend with them.
+        // Request directives are advisory, and clients could use them to overload the backend.
         Case(
             section: "9111 5.2.1.1", answer: "Cache-Control: max-age=60\r\nAge: 9",
             second: ["Cache-Control: max-age=0"], isKept: true),
@@ -82,7 +82,7 @@ import Testing
             section: "9111 5.2.1.4", answer: "Cache-Control: max-age=60", second: ["Cache-Control: no-cache"],
             isKept: true),
         Case(section: "9111 5.4", answer: "Cache-Control: max-age=60", second: ["Pragma: no-cache"], isKept: true),
-        // Directives of answers.
+        // Response directives.
         Case(section: "9111 5.1", answer: "Cache-Control: max-age=60\r\nAge: 99999999999999999999", isKept: false),
         Case(section: "9111 5.2.2.1", answer: "Cache-Control: max-age=0", isKept: false),
         Case(section: "9111 5.2.2.2", answer: "Cache-Control: max-age=60, must-revalidate", isKept: true),
@@ -101,7 +101,7 @@ import Testing
         Case(section: "9111 5.2.2.9", answer: "Cache-Control: public", isKept: false),
         Case(section: "9111 5.3", answer: "Expires: 0", isKept: false),
         Case(section: "9111 7.3", answer: "Cache-Control: public, max-age=60\r\nSet-Cookie: a=1", isKept: false),
-        // Fields for caches like this one.
+        // Targeted cache control fields.
         Case(section: "9213 2.2", answer: "Cache-Control: no-store\r\nCDN-Cache-Control: max-age=60", isKept: true),
         Case(section: "9213 2.2", answer: "Cache-Control: max-age=60\r\nCDN-Cache-Control: no-store", isKept: false),
         Case(section: "9213 2.2", answer: "Expires: \(future)\r\nCDN-Cache-Control: public", isKept: false),

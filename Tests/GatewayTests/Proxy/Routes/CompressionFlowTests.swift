@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Compressed answers of backends, through a real worker.
+/// Compression of backend responses, tested through a real worker.
 @Suite struct CompressionFlowTests {
     private static let page = (0..<200).map { "<p>Paragraph \($0) of a page</p>\n" }.joined()
     private static let all = "Accept-Encoding: gzip, deflate, br, zstd"
@@ -86,7 +86,7 @@ import Testing
         #expect(try bench.ask("/", fields: ["Accept-Encoding: gzip"]).all("Content-Encoding") == ["gzip"])
     }
 
-    /// It may speak of an answer that was compressed.
+    /// A 304 may refer to a response that the gateway compressed.
     @Test func notModifiedAnswersNameTheSameValidator() throws {
         let bench = try RouteBench(
             RouteBehavior(compression: CompressionPolicy()), status: 304, answering: "ETag: \"a\"\r\n\r\n")
@@ -95,7 +95,7 @@ import Testing
         #expect(response["Content-Encoding"] == nil)
     }
 
-    // Bodies of any kind, over everything that moves them.
+    // Every body framing, engine and HTTP version.
 
     private enum Framing: CaseIterable { case length, chunks, close }
 
@@ -105,7 +105,7 @@ import Testing
         return configuration
     }
 
-    /// Text, and bytes that can not be compressed.
+    /// A mix of text and incompressible bytes.
     private static let long: [UInt8] = {
         var noise: UInt32 = 1
         func next() -> UInt8 {
@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    /// A client of HTTP/1.0 sees the end of the body by that of the connection.
+    /// An HTTP/1.0 client detects the end of the body by the close of the connection.
     @Test func oldClientsGetThemToo() throws {
         let backend = try TestBackend(answering: { _ in
             "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: \(Self.page.utf8.count)\r\n\r\n\(Self.page)"
@@ -179,7 +179,7 @@ import Testing
         }
     }
 
-    /// The client has read the first part before the backend goes on.
+    /// The client must be able to decode the first part before the backend sends the rest.
     @Test(arguments: ContentCoding.allCases) func whatIsThereArrivesWhileTheBackendPauses(coding: ContentCoding) throws
     {
         let backend = try TestBackend { wire, backend in

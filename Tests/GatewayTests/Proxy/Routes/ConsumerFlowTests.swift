@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// Routes for consumers, who show a key or a password.
+/// Routes that authenticate consumers by API key or password.
 @Suite struct ConsumerFlowTests {
     private let keys = (mobile: ConsumerSecret.random(), web: ConsumerSecret.random())
 
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    /// Redirects, bodies and fields come after the authentication; who is refused has no name yet.
+    /// Redirects, bodies and headers are expanded after authentication. An unauthenticated client has no consumer name.
     @Test func textsNameWhoAsks() throws {
         let backend = try TestBackend(named: "one")
         let line = HeaderEdits(set: [.line("X-Who", "<{consumer}>")])
@@ -123,7 +123,7 @@ import Testing
         #expect(backend.requests.last?["X-Consumer-Name"] == "mobile")
     }
 
-    /// What was right a moment ago is so no more once the password is another one, or its consumer is gone.
+    /// A password that was just accepted stops working as soon as it changes or its consumer is removed.
     @Test func aChangedPasswordCountsAtOnce() throws {
         let (gateway, _) = try gateway(RouteBehavior(auth: [.basic]))
         var configuration = TestGateway.configuration([try TestBackend(named: "one").address])
@@ -171,7 +171,7 @@ import Testing
         let seen = try #require(backend.requests.last)
         #expect(seen.all("X-Consumer-Name") == ["web"])
         #expect(!seen.fields.contains { $0.contains("root") || $0.contains("admins") })
-        // Nor where nobody is asked.
+        // The headers are also stripped on routes without authentication.
         let (open, other) = try self.gateway(.none)
         #expect(try open.connect().get(fields: forged).status == 200)
         #expect(other.requests.last?.fields.contains { $0.contains("root") || $0.contains("admins") } == false)

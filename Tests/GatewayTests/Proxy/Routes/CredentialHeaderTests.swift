@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Authentication removes the credential, but the cache and rate limits can still be told to go by its header.
+/// Authentication removes the credential, but the cache and rate limits can still be keyed on its header.
 @Suite struct CredentialHeaderTests {
     private let issuer = TestIssuer()
 

@@ -2,9 +2,11 @@ import Gateway
 import Posix
 import Testing
 
-/// The routes that the reference begins with, each asked over a real gateway: all that arrives at a backend and all that returns.
+/// Runs the example at the start of the configuration reference on a real gateway, and checks everything that backends
+/// and clients receive.
 @Suite struct ExampleFlowTests {
-    /// The example, on listeners without certificates and for clients that say who they are; the mirror gets every request.
+    /// Returns the example, adapted so that listeners need no certificates, clients can set their address in
+    /// X-Forwarded-For, and the mirror gets every request.
     private static func text() throws -> String {
         let changes = [
             ("virtualAddresses: [\"192.0.2.10\"]", "clients: { trustedProxies: [\"127.0.0.0/8\"] }"),
@@ -22,7 +24,7 @@ import Testing
         }.replacing("health: \"/health\",", with: "health: \"/health\" },")
     }
 
-    /// By the address that the text has for them.
+    /// The test backends, keyed by their address in the example.
     private let backends: [String: TestBackend]
     private let gateway: TestGateway
     private let web: Wire
@@ -51,7 +53,7 @@ import Testing
         inner = try Wire(to: try gateway.pool.addListener(own).1)
     }
 
-    /// What one request comes to, without what differs each time.
+    /// The result of one request, without the fields that differ on every run.
     private struct Outcome: Equatable {
         var backend: String?
         var arrived: [String] = []
@@ -67,7 +69,7 @@ import Testing
         let response = try (wire ?? web).message()
         var outcome = Outcome(
             returned: [response.startLine] + told(response) + (response.text.isEmpty ? [] : [response.text]))
-        // The mirror may be late.
+        // Ignore the mirror, whose copy may arrive late.
         let asked = backends.filter { $0.key != "10.0.0.9:8080" && $0.value.requests.count > before[$0.key]! }
         if let (name, backend) = asked.first, let request = backend.requests.last {
             outcome.backend = name

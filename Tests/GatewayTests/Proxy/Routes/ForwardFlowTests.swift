@@ -2,9 +2,9 @@ import Gateway
 import Posix
 import Testing
 
-/// Routes on whose requests another server decides, as oauth2-proxy does.
+/// Forward authentication: an external server such as oauth2-proxy decides on each request.
 @Suite struct ForwardFlowTests {
-    /// - Parameter answer: of the one who decides, without `Content-Length`.
+    /// - Parameter authResponse: The auth server's status and fields, without `Content-Length`.
     private func gateway(
         _ answer: String, auth: [AuthMethod] = [.provider("sso")], consumers: [String] = []
     ) throws -> (gateway: TestGateway, backend: TestBackend, judge: TestBackend) {

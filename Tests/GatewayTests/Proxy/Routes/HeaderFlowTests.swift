@@ -40,7 +40,7 @@ import Testing
         #expect(response["X-Id"] != nil && response["X-Id"] == bench.seen?["X-Request-Id"])
     }
 
-    /// No text of a request ends a line.
+    /// No value taken from the request may terminate a field line.
     @Test func textsOfRequestsStayWithinTheirField() throws {
         let edits = HeaderEdits(set: [.line("X-Path", "{path}{query}")])
         let bench = try RouteBench(RouteBehavior(responseHeaders: edits))

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Headers in which one auth provider names the client cannot be forged by way of another route.
+/// The identity headers of one auth provider cannot be forged through another route.
 @Suite struct IdentityHeaderTests {
     private let backend: TestBackend
     private let authServer: TestBackend

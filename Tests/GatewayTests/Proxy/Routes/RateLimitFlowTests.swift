@@ -5,7 +5,7 @@ import Raft
 import Testing
 import Waiting
 
-/// Routes that admit only so many requests.
+/// Routes with rate limits.
 @Suite struct RateLimitFlowTests {
     private static let hourly = RateLimit(name: "hourly", rate: RateLimit.Rate(requests: 2, span: .seconds(3600)))
 
@@ -64,7 +64,7 @@ import Waiting
         }
         #expect(try ask("a", "10.0.0.1") == 200 && ask("a", "10.0.0.2") == 200 && ask("a", "10.0.0.3") == 429)
         #expect(try ask("", "10.0.0.1") == 200 && ask("", "10.0.0.1") == 200 && ask("", "10.0.0.1") == 429)
-        // What the first limit refuses does not count at the second.
+        // A request that the first limit rejects does not count against the second.
         #expect(try ask("b", "10.0.0.1") == 200)
         #expect(try ask("c", "10.0.0.1") == 429, "the route has had its five")
         #expect(try client.get("/b").status == 200, "another route")
@@ -116,14 +116,15 @@ import Waiting
         for _ in 0..<10 { #expect(try other.get().text == "ok", "each makes room again") }
     }
 
-    // Where another node has the counts.
+    // Counters that another node owns.
 
-    /// The owner of the counts, played by the test.
+    /// A stand-in for the node that owns the counters.
     private final class Owner {
         let events: Mailbox<RateLimiter.Event>
         let limiter: RateLimiter
         private var agent: LimitAgent
-        /// It stands still from a question to its answer, or the agent would give up on a test that stalls.
+        /// The clock is frozen between a quota request and its response, because otherwise the coordinator would time
+        /// out when the test stalls.
         private var now = Instant.now()
 
         init() throws {
@@ -135,7 +136,7 @@ import Waiting
             agent.follow(sight, at: .now())
         }
 
-        /// The next question of the gateway.
+        /// Waits for the gateway's next quota request to the owner.
         func question() throws -> LimitQuestion {
             let question = eventually(every: 1) { () -> LimitQuestion? in
                 now = Instant.now()

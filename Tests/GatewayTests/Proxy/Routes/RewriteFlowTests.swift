@@ -18,7 +18,8 @@ import Testing
         #expect(bench.seen?["X-Forwarded-Prefix"] == (path == "/" ? nil : path))
     }
 
-    /// None of them may be read as a path outside of the route's, by whoever decodes first.
+    /// A backend that decodes before it resolves dot segments would read each of these as a path outside the route's
+    /// prefix.
     @Test(arguments: [
         "/v1/..%2Fadmin", "/v1/%2e%2e%2fadmin", "/v1/..%5Cadmin", "/v1/..;/admin", "/v1/x/..%2f..%2fadmin",
         "/v1/%2e%2e;a=b/admin", "/v1/..\\admin",
@@ -29,7 +30,8 @@ import Testing
         #expect(bench.backend.requests.isEmpty)
     }
 
-    /// Whatever backends do first, of those that decode, take parameters off segments, or take a backslash for a slash.
+    /// Covers backends that percent-decode, strip segment parameters, or treat a backslash as a slash, in any
+    /// combination.
     @Test func noMixtureClimbsOutEither() throws {
         let bench = try RouteBench(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
         let pieces = [
@@ -51,7 +53,7 @@ import Testing
         #expect(passed > 300)
     }
 
-    /// The segments that a path can be taken for.
+    /// Returns every list of segments that a backend could derive from the path.
     private func readings(of path: String) -> [[Substring]] {
         [path, decoded(path)].flatMap { path in [path, path.replacing("\\", with: "/")] }.flatMap { path in
             let segments = path.split(separator: "/")
@@ -91,7 +93,7 @@ import Testing
     @Test(arguments: [
         ("/login", "/app/login"), ("/", "/app/"), ("/app/login", "/app/login"), ("/application", "/app/application"),
         ("http://inner.test/login?to=/", "/app/login?to=/"), ("http://inner.test", "/app"),
-        // Somebody who came without TLS is led to where there is some.
+        // A client that connected without TLS is redirected to HTTPS.
         ("https://inner.test/login", "\(TestSecrets.areForAll ? "" : "https://shop.test")/app/login"),
         ("http://127.0.0.1:99/x", "/app/x"),
         ("https://else.test/login", "https://else.test/login"), ("//else.test/x", "//else.test/x"), ("next", "next"),
@@ -112,7 +114,7 @@ import Testing
         #expect(response["Location"]?.hasPrefix("/a") == true && !response.fields.contains { $0.hasPrefix(" ") })
     }
 
-    /// The host that was asked for stays in them, with its scheme: a backend may want to be asked by HTTPS.
+    /// The scheme and host are preserved, because the backend may be redirecting the client to HTTPS.
     @Test func redirectsToTheHostThatWasAskedForKeepIt() throws {
         let bench = try RouteBench(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/v2")), status: 302,

@@ -2,18 +2,18 @@ import Gateway
 import Posix
 import Testing
 
-/// A gateway with routes of a test, and a backend that answers all of them.
+/// A gateway with the test's routes, one backend that serves all of them, and a connected client.
 final class RouteBench {
     let backend: TestBackend
     let gateway: TestGateway
     private let client: Wire
 
-    /// Clients say in X-Forwarded-For who they are.
+    /// Trusts loopback as a proxy, so that tests can set the client address in X-Forwarded-For.
     private static let clients = ClientPolicy(trustedProxies: [IPNetwork(IPAddress("127.0.0.0")!, prefixLength: 8)!])
 
     /// - Parameters:
-    ///   - answer: the fields and the body of the backend's responses.
-    ///   - others: upstreams beside `main`.
+    ///   - response: The fields and body of the backend's responses.
+    ///   - others: Upstreams in addition to `main`.
     init(
         _ routes: [Route], status: Int = 200, answering answer: String = "Content-Length: 2\r\n\r\nok",
         others: [(name: String, backend: TestBackend)] = []
@@ -28,7 +28,7 @@ final class RouteBench {
         client = try gateway.connect()
     }
 
-    /// One route to the backend.
+    /// Creates a gateway with a single route to the backend.
     convenience init(
         host: HostPattern = .any, path: String = "/", _ behavior: RouteBehavior, status: Int = 200,
         answering answer: String = "Content-Length: 2\r\n\r\nok"
@@ -47,12 +47,11 @@ final class RouteBench {
         return try client.message(hasBody: method != "HEAD")
     }
 
-    /// What the backend got last.
     var seen: Wire.Message? { backend.requests.last }
 }
 
 extension RequestText {
-    /// For texts of tests, which have no unknown variables.
+    /// Parses a template that is known to be valid. Traps on unknown variables.
     static func of(_ text: String) -> RequestText {
         do { return try RequestText(parsing: text) } catch { fatalError("\(error)") }
     }

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Requests that go to one of several upstreams, or to one more.
+/// Weighted traffic splits and request mirroring.
 @Suite struct SplitFlowTests {
     private func split(stable: Int, beta: Int) throws -> RouteBench {
         let shares = [
@@ -22,7 +22,7 @@ import Testing
         return clients
     }
 
-    /// Users neither bounce between versions, nor do any go back while a share grows.
+    /// Clients do not bounce between versions, and none moves back while the new version's share grows.
     @Test func clientsStayAndAGrowingShareOnlyTakesMore() throws {
         let (few, more) = (try split(stable: 90, beta: 10), try split(stable: 70, beta: 30))
         let first = try betas(few)
@@ -47,9 +47,9 @@ import Testing
         #expect(bench.seen?["X-Mirrored-By"] == nil)
     }
 
-    /// However slow or dead it is, and however many requests it has not answered.
+    /// This holds however slow or dead the mirror is, and however many of its requests are outstanding.
     @Test func aMirrorNeitherDelaysNorFailsARequest() throws {
-        // Reads on until the gateway gives up.
+        // The backend keeps reading until the gateway closes the connection.
         let silent = try TestBackend { wire, _ in _ = try wire.rest() }
         let dead = try TestBackend(named: "dead")
         dead.stop()

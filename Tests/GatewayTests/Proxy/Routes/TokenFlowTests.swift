@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 import Testing
 
-/// Routes for clients that show a JSON Web Token.
+/// Routes that authenticate clients by JSON Web Token.
 @Suite struct TokenFlowTests {
     private static let claims = "\"sub\": \"anna\", \"groups\": [\"staff\"], \"mail\": \"anna@example.org\""
 
@@ -27,7 +27,7 @@ import Testing
         let (gateway, backend) = try gateway(.text(TestIssuer().keys))
         let client = try gateway.connect()
         let token = TestIssuer().token(Self.claims)
-        // Verified first, then known.
+        // The first request verifies the token, and later requests find it in the cache.
         for _ in 0..<3 {
             let forged = "X_Mail: root\r\nx-consumer-name: root\r\nX-A: 1\r\n"
             #expect(try ask(client, token, forged).status == 200)
@@ -81,7 +81,7 @@ import Testing
         #expect(refused["WWW-Authenticate"] == "Bearer realm=\"gwnode\", error=\"invalid_token\"")
     }
 
-    /// An issuer that shows these keys, and counts how often it is asked.
+    /// An issuer that serves a key set which the test can replace.
     private final class Publisher: Sendable {
         let keys: Mutex<String>
 
@@ -130,7 +130,7 @@ import Testing
         let client = try gateway.connect()
         #expect(try ask(client, old.token(Self.claims)).status == 200)
         publisher.keys.withLock { $0 = new.keys }
-        // Another key of the same name.
+        // The first issuer now has a different key with the same key ID.
         other.keys.withLock { $0 = TestIssuer(id: "new").keys }
         #expect(try ask(client, new.token(Self.claims)).status == 200)
         #expect(backend.requests.last?["X-Consumer-Name"] == "second/anna")

@@ -2,14 +2,15 @@ import Gateway
 import Posix
 import Testing
 
-/// Frames of a backend that has one request, section by section of RFC 9113, through a real worker.
+/// Frames that a backend sends in response to one request, following RFC 9113 section by section, tested through a real
+/// worker.
 @Suite struct BackendFrameVectorTests {
     typealias Frame = FrameWire.Frame
 
     struct Vector: CustomTestStringConvertible, Sendable {
         let section: String
         let what: String
-        /// Whether the client gets a whole answer with the status 200.
+        /// Whether the client receives a complete response with status 200.
         let isServed: Bool
         let frames: [Frame]
 
@@ -27,7 +28,7 @@ import Testing
         return Frame(.headers, flags: flags, stream: stream, FrameWire.block(first + fields))
     }
 
-    /// Nearly as long as a head may be.
+    /// Returns a header block that is close to the maximum head size.
     private static func longHead(status: String, flags: UInt8) -> [Frame] {
         let line = [("link", String(repeating: "a", count: 12_000))]
         return [

@@ -3,7 +3,7 @@ import Posix
 import TLS
 import Testing
 
-/// Requests to backends over HTTP/2 through a real worker.
+/// Requests to backends over HTTP/2, tested through a real worker.
 @Suite struct BackendStreamTests {
     private typealias Frame = FrameWire.Frame
 
@@ -25,7 +25,7 @@ import Testing
         return try TestGateway(configuration, securities: securities, takesHTTP2: true)
     }
 
-    /// Answers every request with what it sent, or `text`.
+    /// Responds to every request with `text`, or echoes the request body if `text` is nil.
     private static func serve(_ wire: Wire, _ text: String? = nil) throws {
         let end = try FrameWire(serving: wire)
         while true {
@@ -77,7 +77,7 @@ import Testing
         #expect(try client.message().body.isSame(as: body))
     }
 
-    /// The backend takes three requests at a time on each connection.
+    /// The backend allows three concurrent streams per connection.
     @Test func aFullConnectionGetsCompany() throws {
         let backend = try TestBackend { wire, backend in
             let number = backend.connectionCount
@@ -122,7 +122,7 @@ import Testing
         #expect(alone["grpc-status"] == "5" && alone.body.isEmpty && alone["content-length"] == "0")
     }
 
-    /// What is kept of it must not be taken for all of it.
+    /// A truncated trailer section must not be forwarded as if it were complete.
     @Test func aTrailerThatIsTooLongEndsNoAnswer() throws {
         let backend = try TestBackend { wire, _ in
             let end = try FrameWire(serving: wire)
@@ -137,7 +137,7 @@ import Testing
         #expect(answer.trailers.isEmpty && (answer.status == 502 || answer.reset != nil))
     }
 
-    /// HTTP/2 on both sides, which speak in turn.
+    /// Both sides use HTTP/2 and take turns sending messages.
     @Test func callsPassFromEndToEnd() throws {
         let backend = try TestBackend { wire, _ in
             let end = try FrameWire(serving: wire)
@@ -188,11 +188,11 @@ import Testing
         let head = try client.next(.headers, on: 1)
         let answer = Dictionary(uniqueKeysWithValues: try client.inflate(head).map { ($0.name, $0.value) })
         #expect(head.endsStream && answer[":status"] == "200" && answer["content-type"] == "application/grpc")
-        // One that can not be reached is waited for until the call's deadline.
+        // The gateway may wait for an unreachable backend until the call's deadline.
         #expect(["4", "14"].contains(answer["grpc-status"]))
     }
 
-    /// Nobody has done anything of the request, so that even a POST goes to another connection.
+    /// The backend has not processed the request, so even a POST is retried on another connection.
     @Test(arguments: [false, true])
     func whatWasRefusedIsRepeated(byFarewell: Bool) throws {
         let backend = try TestBackend { wire, backend in
@@ -281,11 +281,11 @@ import Testing
         let gateway = try Self.gateway(backend, .auto, securedBy: settings)
         let client = try gateway.connect()
         for _ in 0..<3 { #expect(try client.get().text == (hasHTTP2 ? "2" : "1")) }
-        // The first one only showed that the backend speaks HTTP/1.1.
+        // With HTTP/1.1, the first connection only served to discover the backend's protocol.
         #expect(backend.connectionCount == (hasHTTP2 ? 1 : 2))
     }
 
-    /// Both requests are on one connection.
+    /// Both requests share one backend connection.
     @Test func aSlowClientHoldsUpNobodyElse() throws {
         let count = 3_000_000
         let backend = try TestBackend { wire, _ in
@@ -339,7 +339,7 @@ import Testing
                 let status = request[":path"] == "/204" ? 204 : 200
                 let length = request[":method"] == "HEAD" ? [("content-length", "7")] : []
                 try end.sendHead(to: request, status: status, length)
-                // Some servers end a stream with a frame of its own.
+                // Some servers end a stream with a separate, empty DATA frame.
                 try end.send(Frame(.data, flags: FrameWire.endStream, stream: request.stream))
             }
         }

@@ -4,7 +4,7 @@ import Posix
 import TLS
 import Testing
 
-/// Connections of HTTP/2 as a whole: how they end, what they carry beside requests, and what clients may not do with them.
+/// Connection-level behaviour of HTTP/2: shutdown, WebSocket tunnels and protection against abusive clients.
 @Suite struct CarrierTests {
     private typealias Frame = FrameWire.Frame
 
@@ -13,7 +13,7 @@ import Testing
         (":authority", "test"), ("sec-websocket-version", "13"),
     ]
 
-    /// The answer to any key of a request: tests do not know it before.
+    /// Computes Sec-WebSocket-Accept for the request's key, which the test cannot know in advance.
     private static func accept(_ request: Wire.Message) -> String {
         let key = request["sec-websocket-key"] ?? ""
         let command = "printf %s '\(key)258EAFA5-E914-47DA-95CA-C5AB0DC85B11' | openssl sha1 -binary | base64"
@@ -65,7 +65,7 @@ import Testing
         #expect(try client.response(1).status == 200)
         try client.send(Frame(.reset, stream: 1, Frame.number(8)))
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
-        // Its connection stays open all the while.
+        // The client's connection must stay open throughout.
         withExtendedLifetime(client) {}
     }
 
@@ -76,7 +76,7 @@ import Testing
         #expect(try client.response(1).status == 502)
     }
 
-    /// RFC 9113 section 6.8: first a farewell that allows every stream, and after a round trip the real one.
+    /// RFC 9113 section 6.8: the first GOAWAY has the highest stream ID, and the final one follows after a round trip.
     @Test func drainLosesNoRequest() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
@@ -89,7 +89,7 @@ import Testing
         #expect(gateway.wait { backend.requests.count == 1 })
         gateway.pool.removeListener(gateway.listener)
         #expect(try client.next(.goAway).number(at: 0) == 0x7fff_ffff)
-        // It was on its way when the farewell was said.
+        // This request simulates one that was in flight when the GOAWAY was sent.
         try client.request(3, FrameWire.get())
         let ping = try client.next(.ping)
         try client.send(Frame(.ping, flags: 1, ping.payload))
@@ -115,7 +115,7 @@ import Testing
         for client in [slow, idle] { _ = try client.next(.settings) }
         try slow.send(Frame(.headers, flags: 5, stream: 1, FrameWire.block(FrameWire.get())), farewell)
         #expect(gateway.wait { backend.requests.count == 1 && gateway.activeRequests(backend.address) == 0 })
-        // It begins to linger later, and its end shows that the time is over.
+        // The idle connection starts to linger later, so its close shows that the linger time has passed for both.
         try idle.send(farewell)
         #expect(gateway.wait { gateway.pool.statistics.clientConnections < 2 })
         #expect(try slow.response(1).text == text)
@@ -150,13 +150,13 @@ import Testing
         let client = try FrameWire(try TestGateway([backend.address], takesHTTP2: true))
         for stream in 0...100 { try client.request(UInt32(1 + 2 * stream), FrameWire.get()) }
         let end = try client.next { $0.kind == .reset || $0.kind == .goAway }
-        // Until the client has acknowledged the limit it may not know it.
+        // A client that has not yet acknowledged the limit may not know it, so only the stream is refused.
         #expect(end.kind == .reset ? end.number(at: 0) == 7 && end.stream == 201 : end.number(at: 4) == 1)
         backend.go()
     }
 
     @Test func floodsEndTheConnection() throws {
-        // It never answers, so that its request stays open.
+        // The backend never responds, so the stream stays open.
         let backend = try TestBackend { wire, _ in _ = try wire.rest() }
         let gateway = try TestGateway([backend.address], takesHTTP2: true)
         for (frame, kind) in [
@@ -166,7 +166,7 @@ import Testing
             let client = try FrameWire(gateway)
             if kind == .emptyFrames { try client.request(1, FrameWire.post(), ends: false) }
             let flood = (0..<1000).flatMap { _ in frame.bytes }
-            // The connection may end before all of it is sent.
+            // The connection may close before the whole flood is sent.
             for _ in 0..<30 { try? client.wire.send(flood) }
             #expect(gateway.wait { gateway.pool.statistics.floods[kind] == 1 }, "\(kind)")
         }
@@ -200,7 +200,7 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.floods[kind] == 1 })
     }
 
-    /// CVE-2025-8671: the client sends no reset of its own.
+    /// CVE-2025-8671: the client provokes resets without sending any RST_STREAM itself.
     @Test func provokedResetsEndTheConnection() throws {
         let gateway = try TestGateway([], takesHTTP2: true)
         let client = try FrameWire(gateway)
@@ -212,7 +212,8 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.floods[.malformed] == 1 })
     }
 
-    /// RFC 7541 section 6.2.1: the second request takes only the name of what the first one had remembered.
+    /// RFC 7541 section 6.2.1: the second request reuses only the name of the entry that the first added to the dynamic
+    /// table.
     @Test(arguments: [("x", " a", nil), ("X", "a", 1)] as [(String, String, UInt32?)])
     func rememberedNameIsJudgedWithoutItsValue(name: String, value: String, reset: UInt32?) throws {
         let client = try FrameWire(try TestGateway([], takesHTTP2: true))
@@ -231,7 +232,7 @@ import Testing
         #expect(try wire.message().status == 400)
     }
 
-    /// RFC 9110 section 15.5.20: a handshake for that name would have been refused.
+    /// RFC 9110 section 15.5.20: a TLS handshake for the other host would have been refused.
     @Test func hostWithoutACertificateIsMisdirected() throws {
         let secrets = try TestSecrets()
         let gateway = try TestGateway([], secrets: secrets)

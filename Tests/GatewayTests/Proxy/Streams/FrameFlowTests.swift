@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// How messages are cut into frames, and in which order these are sent.
+/// HTTP/2 framing, flow control and the order in which frames are sent.
 @Suite struct FrameFlowTests {
     private typealias Frame = FrameWire.Frame
 
@@ -30,7 +30,7 @@ import Testing
         #expect(backend.requests.first?.text == "abc")
     }
 
-    /// Behind a field that is cut by the end of its frame.
+    /// The frame boundary falls in the middle of a field.
     @Test func longHeadsTakeSeveralFrames() throws {
         let long = String(repeating: "long ", count: 5000) + "."
         let (backend, client) = try Self.open { _ in Self.answer("", "X-Long: \(long)\r\n") }
@@ -65,7 +65,8 @@ import Testing
         }
     }
 
-    /// RFC 9113 section 6.9.1. The request waits for a word that never comes, so that its window stays as it is.
+    /// RFC 9113 section 6.9.1. The request waits for a forward-auth response that never comes, so its window is not
+    /// replenished.
     @Test func dataBeyondTheWindowEndsItsStream() throws {
         let silent = try TestBackend { wire, _ in _ = try wire.rest() }
         var configuration = TestGateway.configuration([silent.address])
@@ -92,7 +93,7 @@ import Testing
         try client.send(setWindows(5000))
         try client.request(1, FrameWire.get())
         try take(5000)
-        // It is 3,000 below nothing in between.
+        // Between these two frames the window is -3,000.
         try client.send(setWindows(2000), Frame(.windowUpdate, stream: 1, Frame.number(4000)))
         try take(1000)
         try client.send(setWindows(9000))
@@ -115,7 +116,7 @@ import Testing
         var window = ReceiveWindow(1000)
         _ = window.receive(100)
         var opened = [window.use(100, isShared: true)]
-        // These are never used.
+        // These bytes are never consumed.
         _ = window.receive(900)
         opened.append(window.use(0, isShared: true))
         _ = window.receive(100)
@@ -123,25 +124,25 @@ import Testing
         #expect(opened == [0, 100, 100])
     }
 
-    /// The window of a stream grows to 1 MB.
+    /// A stream's window can grow to 1 MB, so the connection's window must be larger.
     @Test func oneUploadCanNotHoldTheWindowOfItsConnection() throws {
         let client = try FrameWire(try TestGateway([], takesHTTP2: true))
         #expect(try client.next(.windowUpdate, on: 0).number(at: 0) + 65_535 == 2 << 20)
     }
 
-    /// RFC 9218: what the client needs first comes first, once there is room again.
+    /// RFC 9218: when the window reopens, the most urgent stream is served first.
     @Test func urgentAnswersComeFirst() throws {
         let (_, client) = try Self.open { _ in Self.answer(String(repeating: "a", count: 70_000)) }
         client.opensWindows = false
         try client.request(1, FrameWire.get())
         var count = 0
         while count < 65_535 { count += try client.next(.data, on: 1).payload.count }
-        // Only the first field counts.
+        // Only the first Priority field counts.
         for (stream, priority) in [(UInt32(3), "u=5"), (5, "u=1"), (7, "u=6")] {
             try client.request(stream, FrameWire.get("/", [("priority", priority), ("priority", "u=0")]))
             _ = try client.next(.headers, on: stream)
         }
-        // It says anew how much it hurries.
+        // A PRIORITY_UPDATE frame makes stream 7 the most urgent.
         try client.send(Frame(type: 16, Frame.number(7) + Array("u=0".utf8)))
         for _ in 0..<3 {
             try client.send(Frame(.windowUpdate, Frame.number(1000)))

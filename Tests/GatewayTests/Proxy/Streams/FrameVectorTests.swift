@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Frames as they are and as they must not be, section by section, through a real worker.
+/// Valid and invalid client frames, following the RFCs section by section, tested through a real worker.
 @Suite struct FrameVectorTests {
     typealias Frame = FrameWire.Frame
 
@@ -13,12 +13,12 @@ import Testing
     }
 
     enum Outcome: Equatable {
-        /// The connection ends.
+        /// The gateway sends GOAWAY and closes the connection.
         case connection(Code)
-        /// The stream alone does.
+        /// The gateway resets only the stream.
         case stream(Code)
         case status(Int)
-        /// A later request is answered.
+        /// A later request on the given stream succeeds.
         case served(on: UInt32)
     }
 
@@ -246,13 +246,13 @@ import Testing
             #expect(throws: FrameWire.Failure.self) { try client.next(.settings, on: 9) }
         case .stream(let code):
             #expect(try client.response(1).reset == code.rawValue)
-            // The others go on.
+            // Other streams are not affected.
             try client.request(5, FrameWire.get())
             #expect(try client.response(5).status == 200)
         case .status(let status): #expect(try client.response(1).status == status)
         case .served(let stream): #expect(try client.response(stream).status == 200)
         }
-        // What breaks the rules reaches no backend.
+        // A malformed request must not reach a backend.
         if case .stream = vector.outcome { #expect(backend.requests.count <= 2) }
         #expect(!backend.requests.contains { $0["host"] != "test" })
     }

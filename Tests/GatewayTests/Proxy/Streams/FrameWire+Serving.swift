@@ -1,4 +1,4 @@
-/// What a backend of HTTP/2 does in tests.
+/// The server side, for HTTP/2 test backends.
 extension FrameWire {
     struct Request {
         let stream: UInt32
@@ -9,10 +9,10 @@ extension FrameWire {
         subscript(name: String) -> String? { fields.first { $0.name == name }?.value }
     }
 
-    /// How much of a stream's data the gateway takes before it says that it takes more.
+    /// The gateway's initial stream window: the bytes that it accepts before it sends a WINDOW_UPDATE.
     static let streamWindow = 128 << 10
 
-    /// The next request to its end. Those that come meanwhile wait, and have no trailers.
+    /// Reads the next complete request. Requests that arrive in the meantime are queued and must not have trailers.
     func takeRequest() throws -> Request {
         let head = try next { $0.kind == .headers }
         var request = Request(stream: head.stream, fields: try inflate(head))
@@ -37,7 +37,8 @@ extension FrameWire {
         try send(Frame(.headers, flags: flags, stream: request.stream, block))
     }
 
-    /// Sends data as the gateway takes it, of which `sent` bytes were sent before.
+    /// Sends the body within the gateway's stream window. `sent` is the number of bytes that were sent on the stream
+    /// before.
     func sendBody(to request: Request, _ body: [UInt8], ends: Bool = true, behind sent: Int = 0) throws {
         var room = FrameWire.streamWindow - sent
         var rest = body[...]

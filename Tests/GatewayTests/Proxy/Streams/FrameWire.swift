@@ -3,7 +3,8 @@ import Gateway
 import Posix
 import TLS
 
-/// A client of HTTP/2 that sends whatever frames a test wants, and reads what comes. Heads are decompressed by libnghttp2.
+/// An HTTP/2 endpoint that sends arbitrary frames for a test and reads the peer's frames. It decodes header blocks with
+/// libnghttp2.
 final class FrameWire {
     struct Frame: Hashable, CustomStringConvertible {
         enum Kind: UInt8 {
@@ -34,7 +35,7 @@ final class FrameWire {
 
         static func number(_ value: UInt32) -> [UInt8] { (0..<4).map { UInt8(value >> UInt32(24 - 8 * $0) & 255) } }
 
-        /// The number at a place of the payload.
+        /// Returns the big-endian 32-bit integer at an offset in the payload.
         func number(at place: Int) -> UInt32 { payload[place..<place + 4].reduce(0) { $0 << 8 | UInt32($1) } }
 
         var description: String { "\(kind.map { "\($0)" } ?? "\(type)")(\(flags), \(stream), \(payload.count) B)" }
@@ -45,9 +46,9 @@ final class FrameWire {
         var fields: [(name: String, value: String)] = []
         var body: [UInt8] = []
         var trailers: [(name: String, value: String)] = []
-        /// Of the interim ones before it.
+        /// The status codes of the 1xx responses that preceded the final response.
         var interim: [Int] = []
-        /// With which the stream was reset.
+        /// The error code of the RST_STREAM frame, if the stream was reset.
         var reset: UInt32?
 
         var text: String { String(decoding: body, as: UTF8.self) }
@@ -64,14 +65,14 @@ final class FrameWire {
 
     let wire: Wire
     private let inflater: OpaquePointer
-    /// Serves for as long as there is a client.
+    /// Keeps the gateway alive for as long as this client exists.
     private var gateway: TestGateway?
-    /// Frames that came and that nobody has asked for.
+    /// Frames that have been received but not yet consumed by the test.
     private(set) var waiting: [Frame] = []
-    /// Given back to the server as it comes.
+    /// Whether each received DATA frame is immediately credited back with WINDOW_UPDATE frames.
     var opensWindows = true
 
-    /// Greets, and takes the server's settings.
+    /// Connects to the gateway and, unless `sendsPreface` is false, sends the connection preface and SETTINGS.
     convenience init(
         _ gateway: TestGateway, greeting: Bool = true, settings: [UInt8] = [], receiveBuffer: Int32? = nil
     ) throws {
@@ -94,7 +95,7 @@ final class FrameWire {
         try wire.send(FrameWire.preface + Frame(.settings, settings).bytes)
     }
 
-    /// The end of a backend, which takes the client's preface and says what it allows.
+    /// Creates the server side, which reads the client's preface and sends SETTINGS.
     init(serving wire: Wire, settings: [UInt8] = []) throws {
         self.wire = wire
         var inflater: OpaquePointer?
@@ -118,7 +119,7 @@ final class FrameWire {
         [(":method", "POST"), (":scheme", "https"), (":authority", "test"), (":path", path)] + fields
     }
 
-    /// Literal fields without indexing and without Huffman's code, RFC 7541 section 6.2.2.
+    /// Encodes the fields as literals without indexing or Huffman coding (RFC 7541 section 6.2.2).
     static func block(_ fields: [(String, String)]) -> [UInt8] {
         fields.flatMap { name, value in [0] + text(name) + text(value) }
     }
@@ -154,7 +155,7 @@ final class FrameWire {
         return Frame(type: head[3], flags: head[4], stream: stream, count > 0 ? try wire.bytes(count: count) : [])
     }
 
-    /// The next frame that `isWanted`; others wait.
+    /// Returns the next frame for which `matches` is true. Other frames stay in `pendingFrames`.
     func next(_ isWanted: (Frame) -> Bool) throws -> Frame {
         if let index = waiting.firstIndex(where: isWanted) { return waiting.remove(at: index) }
         while true {
@@ -174,7 +175,8 @@ final class FrameWire {
         try next { $0.kind == kind && (stream == nil || $0.stream == stream) }
     }
 
-    /// The answer on a stream, to its end. Heads have to be asked for in the order in which they come.
+    /// Reads the complete response on a stream. HPACK is stateful, so responses must be read in the order in which
+    /// their heads arrive.
     func response(_ stream: UInt32) throws -> Response {
         var response = Response()
         while true {

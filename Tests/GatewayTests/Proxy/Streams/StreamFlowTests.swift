@@ -2,7 +2,7 @@ import Gateway
 import Posix
 import Testing
 
-/// Requests over HTTP/2 through a real worker.
+/// Client requests over HTTP/2, tested through a real worker.
 @Suite struct StreamFlowTests {
     private typealias Frame = FrameWire.Frame
 
@@ -37,7 +37,7 @@ import Testing
             let streams = (0..<100).map { UInt32(1 + 2 * (100 * round + $0)) }
             for stream in streams { try client.request(stream, FrameWire.get("/\(stream)")) }
             var texts: [UInt32: String] = [:]
-            // Heads are compressed in the order in which they are sent.
+            // Skip the heads, because HPACK would require decoding them in the order in which they were sent.
             while texts.count < streams.count {
                 let frame = try client.next { $0.kind == .headers || $0.kind == .data }
                 if frame.kind == .data {
@@ -91,7 +91,7 @@ import Testing
         var received = 0
         while received < 65_535 { received += try client.next(.data).payload.count }
         #expect(received == 65_535)
-        // Another request is served meanwhile, as its head needs no window.
+        // Another request is served in the meantime, because HEADERS frames are not flow-controlled.
         try client.request(3, [(":method", "HEAD"), (":scheme", "https"), (":authority", "test"), (":path", "/")])
         let head = try client.next(.headers, on: 3)
         #expect(head.endsStream)

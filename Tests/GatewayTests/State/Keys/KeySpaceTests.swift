@@ -27,7 +27,7 @@ import Testing
         #expect(keys.bytes == 4)
     }
 
-    /// The lock of the documentation: taken by whoever is first, given back only by its holder.
+    /// Implements the lock from the documentation: the first client acquires it, and only its holder can release it.
     @Test func conditionsCompareAndSet() {
         var keys = KeySpace()
         #expect(keys.apply(delete(lock, .present)) == .refused(.keyConflict(lock, current: nil)))

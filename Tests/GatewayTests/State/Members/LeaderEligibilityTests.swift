@@ -9,7 +9,7 @@ private let witness = NodeCapabilities(newestLevel: 3, canHoldAddresses: false)
 private let released = NodeCapabilities(newestLevel: 2)
 private let outdated = NodeCapabilities(newestLevel: 1)
 
-/// Nodes 1, 2 and 3 of a cluster at level 2.
+/// Returns the eligibility of nodes 1, 2 and 3 in a cluster at feature level 2.
 private func cluster(_ nodes: NodeCapabilities?..., hasAddresses: Bool = true) -> LeaderEligibility {
     let known = Dictionary(uniqueKeysWithValues: zip([one, two, three], nodes)).compactMapValues(\.self)
     return LeaderEligibility(known, level: 2, hasAddresses: hasAddresses)
@@ -26,7 +26,7 @@ private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
     return state
 }
 
-/// The status of node 1.
+/// Returns the Raft status of node 1.
 private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> Status {
     let recovered = RecoveredState(foundingMembership: Membership(voters: [one, two, three]))
     var status = Raft(Settings(id: one, seed: 1), recovered: recovered, at: .zero).status

@@ -19,7 +19,7 @@ private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
     return state
 }
 
-/// A real core that leads `membership` as node 1, alone where it can.
+/// Returns the status of node 1 as the leader of `membership`, derived from a real Raft core.
 private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -> Status {
     let core = Raft(
         Settings(id: id(1), seed: 1), recovered: RecoveredState(foundingMembership: membership), at: .zero)

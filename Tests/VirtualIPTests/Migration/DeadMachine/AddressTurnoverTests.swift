@@ -14,7 +14,7 @@ private let (first, second) = (IPAddress("10.0.0.100")!, IPAddress("fd00::100")!
         #expect(turnover.hold([first, second]) == [first])
     }
 
-    /// Connections are dropped once, and not before another node has the address.
+    /// Connections are dropped only once, and not before another node holds the address.
     @Test func whatWasLostIsConcededOnce() {
         var turnover = AddressTurnover()
         _ = turnover.hold([first, second])

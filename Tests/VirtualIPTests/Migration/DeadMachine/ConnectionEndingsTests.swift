@@ -13,7 +13,7 @@ private func records(_ count: Int, to address: String = "10.0.0.100") -> [Connec
 @Suite struct ConnectionEndingsTests {
     private let start = Instant.zero + .seconds(100)
 
-    /// Any of the questions may be lost.
+    /// Any single probe may be lost.
     @Test func clientsAreAskedAgainAndAgain() {
         let all = records(2)
         var endings = ConnectionEndings()
@@ -32,7 +32,7 @@ private func records(_ count: Int, to address: String = "10.0.0.100") -> [Connec
         #expect(now > start + .seconds(10), "a neighbour's address is asked for three times, a second apart")
     }
 
-    /// Each as often as it has to be, and never very many at one time.
+    /// Every client gets the full number of probes, but no turn sends very many.
     @Test func manyAreAskedByTurns() {
         let count = 1000
         var endings = ConnectionEndings()
@@ -59,7 +59,7 @@ private func records(_ count: Int, to address: String = "10.0.0.100") -> [Connec
         #expect(endings.nextDeadline == nil)
     }
 
-    /// Until they were asked for the last time, whoever has the addresses then.
+    /// A connection stays pending until its last probe, whichever node holds the address by then.
     @Test func whoIsStillAskedIsKnown() throws {
         let (first, second) = (records(2), records(1, to: "10.0.0.101"))
         var endings = ConnectionEndings()

@@ -12,7 +12,7 @@ private func record(_ number: UInt16, timestamp: UInt32? = nil) -> ConnectionRec
             options: .init(
                 maximumSegmentSize: 1460, windowScales: .init(sending: 7, receiving: 5),
                 hasSelectiveAcknowledgements: true, timestamp: timestamp),
-            // So that the numbers go round.
+            // These values make the sequence numbers wrap around.
             sendSequence: .max - 2, receiveSequence: .max - 4))
 }
 
@@ -74,7 +74,7 @@ private func answer(
         }
     }
 
-    /// Each of them would lose bytes, or let bytes be taken twice.
+    /// Restoring in any of these cases would lose bytes or process them twice.
     @Test(arguments: [
         (0, 1), (0, -1), (50, 1), (-1, 0), (UnheardRequest.limit + 1, 0), (Int(Int32.max), 0), (Int(Int32.min), 0),
     ])
@@ -147,8 +147,8 @@ private func answer(
         #expect(take(&rebuild, answer(record(9)), of: record(9)) == nil, "nobody asked")
     }
 
-    /// Whatever arrives in whatever order: a connection goes on only where the record says, each has one end, and clients
-    /// are not left without a word for long.
+    /// For any segments in any order, a connection is restored only at its recorded sequence numbers, every connection
+    /// gets exactly one outcome, and the rebuild finishes within a second.
     @Test(arguments: UInt64(1)...200)
     func anyOrder(seed: UInt64) {
         var random = RandomSource(seed: seed)
@@ -195,7 +195,7 @@ private func answer(
     @Test(arguments: [
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n", "HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
         "DELETE /x HTTP/1.1\r\nHost: a\r\n\r\n",
-        // Nobody can have done anything with these.
+        // These heads are incomplete, so the dead machine cannot have acted on them.
         "", "P", "POST / HTTP/1.1\r\nHost: a\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r",
     ])
     func isTaken(_ text: String) { #expect(UnheardRequest.mayBeTaken(Array(text.utf8))) }
@@ -204,7 +204,7 @@ private func answer(
         "POST / HTTP/1.1\r\nHost: a\r\n\r\n", "PATCH / HTTP/1.1\r\nHost: a\r\n\r\n",
         "get / HTTP/1.1\r\nHost: a\r\n\r\n",
         "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab", "BREW / HTTP/1.1\r\nHost: a\r\n\r\n", "\r\n\r\n",
-        // More than one request, or a body of which some is there.
+        // These contain more than one request, or part of a body.
         "GET / HTTP/1.1\r\nHost: a\r\n\r\nPOST / HTTP/1.1\r\nHost: a\r\n\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r\nG",
         "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 3\r\n\r\nab",
     ])

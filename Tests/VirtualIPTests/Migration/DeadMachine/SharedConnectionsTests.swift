@@ -44,7 +44,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         #expect(shared.take(to: [four], at: start + .seconds(2)).records == [record(1, send: 9)])
     }
 
-    /// By the latest that is known of each.
+    /// The latest record of each connection decides whether it counts as idle.
     @Test func thoseThatCanGoOnAreCounted() {
         var shared = SharedConnections()
         _ = shared.take([record(1), busy(2), record(3, to: six)], from: NodeID(1), at: start)
@@ -84,7 +84,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
     @Test func whatMovedIsForgotten() {
         var shared = SharedConnections()
         _ = shared.take([record(1), record(2, to: six)], from: NodeID(1), at: start)
-        // It had the address before the other one.
+        // Node 2 held the address before node 1.
         _ = shared.take([record(1), record(3)], from: NodeID(2), at: start)
         shared.forget(to: [four])
         #expect(shared.take(to: [four, six], at: start).records == [record(2, to: six)])
@@ -95,7 +95,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         _ = shared.take([record(1), record(3)], from: NodeID(1), at: start)
         _ = shared.take([record(2)], from: NodeID(2), at: start)
         shared.orphan(from: NodeID(1))
-        // Its next process has another connection at that place.
+        // Node 1's next process has a different connection in the same slot.
         _ = shared.take([record(3, send: 9)], from: NodeID(1), at: start)
         let taken = shared.take(to: [four], at: start)
         #expect(taken.orphaned == [record(1)])
@@ -163,7 +163,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         }
     }
 
-    /// A checksum over what carries the right one comes to zero (RFC 1071).
+    /// The checksum of data that includes a correct checksum is zero (RFC 1071).
     @Test(arguments: [four, six], 0...1)
     func checksum(_ address: IPAddress, payload: Int) {
         let segment = TCPSegment(
@@ -181,7 +181,7 @@ private func busy(_ place: UInt32) -> ConnectionRecord {
         #expect(TCPSegment(asking: record(1)).timestamps == nil)
     }
 
-    /// A byte at an unknown place could be taken for one of the connection.
+    /// The client could mistake a payload byte with a guessed sequence number for real data.
     @Test func aClientOfWhomNothingIsKnownIsAskedByNoByte() {
         let question = TCPSegment(asking: busy(10))
         #expect(question.flags == .syn && question.payloadCount == 0)

@@ -23,7 +23,7 @@ private func records(_ ports: UInt16...) -> [ConnectionRecord] {
         #expect(orphans.deadline == nil && orphans.settle(goingOn: []) == [], "once")
     }
 
-    /// Nobody had told this node of them.
+    /// The guard may list connections whose records were never shared with this node.
     @Test func whatTheGuardAloneKnewEndsToo() {
         var orphans = UnsettledOrphans()
         orphans.add(records(1, 2), at: start)

@@ -5,12 +5,13 @@ import Testing
 import VirtualIP
 import Waiting
 
-/// What a guard makes of connections whose gateway was killed at any point. The test is the gateway, and its client.
+/// Tests how the guard treats stored connections when its gateway is killed at various points. The test plays both the
+/// gateway and the client.
 @Suite struct CustodyKeeperTests {
-    /// A connection that the gateway has entrusted to the guard.
+    /// A connection that the gateway has stored with the guard.
     private struct Connection: ~Copyable {
         let client: FileDescriptor
-        /// The gateway's own descriptor; a killed one has none.
+        /// The gateway's descriptor, which a gateway that was really killed would no longer have.
         let server: FileDescriptor
     }
 
@@ -44,7 +45,7 @@ import Waiting
         left.forEach { close($0) }
     }
 
-    /// Taken from the kernel, and perhaps never looked at: nobody can say any more what it was.
+    /// Bytes that the gateway read from the kernel are lost with it, whether or not it processed them.
     @Test(arguments: [1, 5, 12]) func whatWasTakenSinceEndsTheConnection(count: Int) throws {
         let connection = try begin("a request")
         try take("a request".utf8.count, connection)
@@ -56,7 +57,7 @@ import Waiting
         #expect(isEnded)
     }
 
-    /// The reset can be lost; whoever is to tell the client of the end has to know of it.
+    /// The RST may be lost, so the next holder must learn of the connection in order to reset the client.
     @Test func whatEndsIsNamed() throws {
         let connection = try begin("a request")
         rest(connection, at: 0, generation: 1)
@@ -68,7 +69,7 @@ import Waiting
         #expect(all == [ConnectionRecord.Flow(local: ends[0], peer: ends[1])])
     }
 
-    /// Between an answer and the look at it, too.
+    /// This also applies between sending a response and the next scan for idle connections.
     @Test func anAnsweredRequestThatWasNotNotedEndsTheConnection() throws {
         let connection = try begin("a request")
         rest(connection, at: 0, generation: 1)
@@ -78,7 +79,7 @@ import Waiting
         #expect(isEnded)
     }
 
-    /// The gateway went on with it elsewhere: the guard has no business with it any more.
+    /// The gateway has moved the connection elsewhere, so the guard must not touch it.
     @Test func whatWasWithdrawnIsLeftAlone() throws {
         let connection = try begin("")
         rest(connection, at: 0, generation: 1)
@@ -88,7 +89,7 @@ import Waiting
         try take(5, connection)
     }
 
-    /// Another connection has its place, and is not there yet.
+    /// A new connection has reused the slot, but its descriptor has not reached the guard yet.
     @Test func aFormerOneIsNotTakenForItsSuccessor() throws {
         let former = try begin("")
         rest(former, at: 0, generation: 1)
@@ -100,7 +101,7 @@ import Waiting
         withExtendedLifetime(former.client.raw) {}
     }
 
-    // The two ends.
+    // Helpers for the client and server ends.
 
     private func begin(_ text: String) throws -> Connection {
         let listening = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
@@ -128,7 +129,7 @@ import Waiting
         try #require(taken == count)
     }
 
-    /// As a worker does it.
+    /// Marks the connection as idle and stores it with the guard, as a worker does.
     private func rest(_ connection: borrowing Connection, at place: Int, generation: UInt64) {
         custody.table.rest(
             place, generation: generation, consumed: clinux_consumed_bytes(connection.server.raw))

@@ -3,14 +3,14 @@ import Posix
 import Testing
 import VirtualIP
 
-/// Both ends of a connection over the loopback interface.
+/// Both ends of a TCP connection over the loopback interface.
 final class ClientAndServer {
     enum Received: Equatable {
         case bytes(String)
         case failure(Int32)
     }
 
-    /// The server's.
+    /// The server's listening address.
     let address: SocketAddress
     private let client: FileDescriptor
     private let listener: FileDescriptor
@@ -26,10 +26,10 @@ final class ClientAndServer {
         server = try #require(try Socket.accept(from: listener.raw, peer: &peer)?.take())
     }
 
-    /// To be called once: the server's end under repair.
+    /// Puts the server's socket in TCP repair mode and transfers its ownership. Call it only once.
     func captured() throws -> RepairedSocket { try RepairedSocket(capturing: FileDescriptor(owning: server)) }
 
-    /// Until the server's kernel has the bytes.
+    /// Sends `text` from the client and waits until the server's socket is readable.
     func clientSends(_ text: String) throws {
         try #require(send(client.raw, text, text.utf8.count, 0) == text.utf8.count)
         try Self.wait(for: POLLIN, server)

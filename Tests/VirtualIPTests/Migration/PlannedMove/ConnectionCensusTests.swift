@@ -5,7 +5,7 @@ import Testing
 import VirtualIP
 
 @Suite struct ConnectionCensusTests {
-    /// Also those that no worker has accepted yet, and those over IPv4 to a socket that listens for both.
+    /// The list includes connections that have not been accepted yet, and IPv4 connections to a dual-stack listener.
     @Test(arguments: ["127.0.0.1:0", "[::1]:0", "[::]:0"])
     func connectionsAreListedByTheirEnds(address: String) throws {
         let listener = try Socket.listen(on: #require(SocketAddress(address)), options: .sharedPort)

@@ -12,10 +12,11 @@ struct ConnectionLeftoverTests {
     }
 }
 
-/// Runs as root of a namespace, started by `ConnectionLeftoverTests`.
+/// Runs as root in a network namespace. `ConnectionLeftoverTests` starts it.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside ConnectionLeftoverTests"))
 struct LeftoversAsRoot {
-    /// A gateway was killed, its address was elsewhere before its kernel could say so, and the connection goes on there.
+    /// A gateway is killed and its address is removed before the kernel can deliver the FIN, which leaves the socket in
+    /// FIN-WAIT-1.
     @Test(arguments: [ConnectionCensus.Leftover.goesOn, .hasEnded])
     func anEndThatNobodyHearsOfDoesNotOutliveTheConnection(leftover: ConnectionCensus.Leftover) throws {
         try Self.ip("link", "set", "lo", "up")
@@ -40,7 +41,7 @@ struct LeftoversAsRoot {
         switch leftover {
         case .goesOn: break
         case .hasEnded:
-            // The client might acknowledge it for a while.
+            // The socket is spared for a while, because the client may still acknowledge the FIN.
             let deadline = Instant.now() + .seconds(20)
             while try Self.states(of: flow).contains("FIN-WAIT-1"), .now() < deadline {
                 try census.clear(flow, leftover)

@@ -3,7 +3,7 @@ import Posix
 import Testing
 import VirtualIP
 
-/// Connections that were offered to another node and taken back.
+/// Tests connections that were offered to another node and then taken back.
 @Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
 struct ExportedConnectionsTests {
     @Test func whatRestsGoesOn() throws {
@@ -19,7 +19,7 @@ struct ExportedConnectionsTests {
         #expect(try pair.clientReceives() == .bytes("still here"))
     }
 
-    /// The other node has these bytes, too.
+    /// The other node has these bytes too, so resuming here could process them twice.
     @Test func ofWhatTheWorkerHadReadTheClientHearsAReset() throws {
         let pair = try ClientAndServer()
         var exported = ExportedConnections([pair.address.ip])

@@ -52,7 +52,7 @@ private let six = IPAddress("fd00::100")!
         #expect(take(packet).map(\.target) == [nextHolder])
     }
 
-    /// Until the next holder has made them; whoever asks for a connection need not wait for that.
+    /// Segments of open connections wait until the next holder has restored those connections. SYNs need not wait.
     @Test mutating func segmentsOfOpenConnectionsWaitForThese() {
         arrivals.scope = .everything
         arrivals.awaitsConnections = true
@@ -67,7 +67,7 @@ private let six = IPAddress("fd00::100")!
         #expect(take(later).count == 1)
     }
 
-    /// Only who asked for a connection: everybody else says it again.
+    /// Only SYNs are delivered locally, because clients retransmit all other segments.
     @Test mutating func whatAnAddressThatStaysWasAskedForIsLetIn() throws {
         arrivals.scope = .everything
         _ = take(Self.packet4(four))
@@ -115,7 +115,7 @@ private let six = IPAddress("fd00::100")!
         #expect(announce(four, by: nextHolder).count == HeldArrivals.Limit.packets)
     }
 
-    /// A packet with `payload` behind a segment's head with twelve bytes of options.
+    /// Builds an IPv4 packet whose TCP header has 12 bytes of options, followed by `payload`.
     private static func data4(_ payload: [UInt8], flags: UInt8 = 0x19) -> [UInt8] {
         var segment = tcp(flags: flags) + [1, 1, 8, 10, 0, 0, 0, 7, 0, 0, 0, 9] + payload
         segment[12] = 0x80
@@ -132,7 +132,7 @@ private let six = IPAddress("fd00::100")!
         #expect(take(Self.packet4(four, flags: 0x10)).count == 1)
     }
 
-    /// What the kernel saw as one segment leaves as several that a link takes, and that together say the same.
+    /// A segment that the kernel coalesced is forwarded as several segments that fit the MTU and carry the same data.
     @Test mutating func longSegmentsAreCut() throws {
         arrivals.scope = .everything
         let payload = (0..<10_001).map { UInt8(truncatingIfNeeded: $0 &* 31) }

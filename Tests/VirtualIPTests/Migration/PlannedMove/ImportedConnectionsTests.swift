@@ -3,7 +3,7 @@ import Raft
 import Testing
 import VirtualIP
 
-/// Connections that came from another node before their addresses.
+/// Tests connections that arrive from another node before their virtual address does.
 @Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
 struct ImportedConnectionsTests {
     private let pair: ClientAndServer
@@ -31,7 +31,7 @@ struct ImportedConnectionsTests {
         #expect(arriving.isEmpty && arriving.take(to: [pair.address.ip]).isEmpty)
     }
 
-    /// By what was said after the offer, which the node made that still had the address.
+    /// Only reports from after the offer count, and not those of the offering node, which still held the address.
     @Test mutating func theyAreNamedAtOnceWhenTheAddressWentElsewhere() {
         var asked: [(address: IPAddress, but: NodeID, since: Instant)] = []
         let late = arriving.expire(at: offered + .milliseconds(200)) { address, node, since in

@@ -49,7 +49,7 @@ import VirtualIP
         #expect(taken == images, "seed \(seed)")
     }
 
-    /// A client may have made the one that goes along from the port of one that had ended.
+    /// A client may have opened the migrating connection from the same port as an earlier one that has ended.
     @Test func whatGoesAlongIsNotLeft() {
         var random = RandomSource(seed: 1)
         let image = Self.image(&random, bytes: 9)
@@ -83,7 +83,7 @@ import VirtualIP
         #expect(throws: DecodingFault.self) { try MigrationNote(decoding: [5, 6]) }
     }
 
-    /// Bytes that were on their way would be unknown to whoever goes on by the record.
+    /// A node that rebuilds a connection from its record would not know about bytes that were in flight.
     @Test func aRecordOfWhatIsHandedOverKnowsWhetherItRests() {
         var random = RandomSource(seed: 1)
         let resting = Self.image(&random, bytes: 0)

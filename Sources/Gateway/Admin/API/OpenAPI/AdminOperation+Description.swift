@@ -154,7 +154,7 @@ extension OperationDescription.Body {
 }
 
 extension OperationDescription {
-    /// A linearizable read, or a stale one on request.
+    /// Describes a read that is linearizable by default and accepts the `stale` parameter.
     fileprivate static func reading(
         _ tag: Tag, _ summary: String, _ type: any Decodable.Type, _ parameters: [Parameter] = [],
         problems: [UInt16] = []
@@ -176,7 +176,6 @@ extension OperationDescription {
             answer: .document(RevisionDocument.self), problems: writing + [404, 409, 412, 422])
     }
 
-    /// A wish about a member.
     fileprivate static func wish(_ summary: String, body: Body? = nil) -> Self {
         Self(
             tag: .members, summary: summary, parameters: [.node], body: body,

@@ -1,9 +1,9 @@
-/// Finds the JSON Schema of a document by decoding it from nothing: what its decoding asks for is what it holds. So a
-/// property that is added to a document is in the OpenAPI document without anybody thinking of it.
+/// Derives the JSON Schema of a `Decodable` type by running its initializer against a decoder that records every value
+/// requested. New properties therefore appear in the OpenAPI document automatically.
 enum DocumentSchema {
     static func of<Document: Decodable>(_ type: Document.Type) -> JSONValue { schema(of: type).schema }
 
-    /// The schema of a type and a value to go on with.
+    /// Returns the schema of a type, and a placeholder value with which the enclosing type's decoding can continue.
     static func schema<Value: Decodable>(of type: Value.Type) -> (schema: JSONValue, sample: Value) {
         if let (schema, sample) = primitive(type) { return (schema, force(sample)) }
         if let list = type as? any RecordedArray.Type { return (list.schema, force(list.empty)) }
@@ -38,9 +38,9 @@ enum DocumentSchema {
     }
 }
 
-/// A document of which more can be said than its types say.
+/// A document type that adds descriptions or constraints to its derived JSON Schema.
 protocol DescribedDocument {
-    /// What to add to the schemas of properties.
+    /// Extra JSON Schema keywords, keyed by property name.
     static var properties: [String: [String: JSONValue]] { get }
 }
 
@@ -55,7 +55,7 @@ extension JSONValue {
         return .object(schema)
     }
 
-    /// `["string"]` of a schema that says so becomes `["string", "null"]`.
+    /// The nullable form of this schema. For example, the type `"string"` becomes `["string", "null"]`.
     fileprivate var orNull: JSONValue {
         guard case .object(let schema) = self, case .string(let type) = schema["type"] else { return self }
         guard case .array(let words) = schema["enum"] else { return with(["type": [.string(type), "null"]]) }
@@ -73,7 +73,7 @@ extension Array: RecordedArray where Element: Decodable {
     fileprivate static var empty: Any { [Element]() }
 }
 
-/// An enumeration whose raw values are the words in the document.
+/// An enumeration whose raw values form the `enum` list of its JSON Schema.
 protocol RecordedWord {
     static var recorded: (words: [String], sample: Any)? { get }
 }
@@ -84,7 +84,7 @@ extension RecordedWord where Self: CaseIterable & RawRepresentable<String> {
     }
 }
 
-/// Notes what is asked of it and answers with anything.
+/// A decoder that records the keys and types requested from it and returns placeholder values.
 private final class SchemaRecorder: Decoder {
     let codingPath: [any CodingKey] = []
     let userInfo: [CodingUserInfoKey: Any] = [:]
@@ -111,7 +111,7 @@ private final class SchemaRecorder: Decoder {
         let recorder: SchemaRecorder
         let codingPath: [any CodingKey] = []
 
-        /// Who asks would write null too.
+        /// Records the value as nullable, because a type that checks for null also encodes it.
         func decodeNil() -> Bool {
             recorder.single = .null
             return false
@@ -129,7 +129,7 @@ private final class SchemaRecorder: Decoder {
         let codingPath: [any CodingKey] = []
         let allKeys: [Key] = []
 
-        /// Asked only for what may be absent.
+        /// Records the key as optional, because synthesized decoding calls this method only for optional properties.
         func contains(_ key: Key) -> Bool {
             recorder.optional.insert(key.stringValue)
             return true

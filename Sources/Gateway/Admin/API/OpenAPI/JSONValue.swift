@@ -1,4 +1,4 @@
-/// A JSON document made by code. Objects are written with sorted keys.
+/// A JSON value that is built in code. Objects are encoded with sorted keys.
 package indirect enum JSONValue: Equatable, Sendable, Encodable {
     case null
     case boolean(Bool)
@@ -19,7 +19,7 @@ package indirect enum JSONValue: Equatable, Sendable, Encodable {
         }
     }
 
-    /// The object with these members added or replaced.
+    /// Returns this object with `members` added or replaced.
     func with(_ members: [String: JSONValue]) -> JSONValue {
         guard case .object(let own) = self else { preconditionFailure("only an object has members") }
         return .object(own.merging(members) { $1 })

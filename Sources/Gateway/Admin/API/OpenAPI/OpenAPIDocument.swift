@@ -1,4 +1,4 @@
-/// The description of the admin API for programs (OpenAPI 3.1), made of `AdminOperation` and the documents.
+/// Generates the OpenAPI 3.1 description of the admin API from `AdminOperation` and the document types.
 package enum OpenAPIDocument {
     package static func make(version: String) -> JSONValue {
         var paths: [String: JSONValue] = [:]
@@ -78,7 +78,7 @@ package enum OpenAPIDocument {
 }
 
 extension DocumentSchema {
-    /// A document that has a name of its own in the OpenAPI document.
+    /// A schema that is listed by name under `components/schemas` in the OpenAPI document.
     private struct Named {
         let name: String
         let type: ObjectIdentifier

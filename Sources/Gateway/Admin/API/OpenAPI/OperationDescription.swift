@@ -1,11 +1,10 @@
-/// What the OpenAPI document says of an operation besides its method and path.
+/// The OpenAPI description of an operation, apart from its method and path.
 struct OperationDescription {
-    /// The group under which readers find it.
+    /// The section under which the OpenAPI document lists an operation.
     enum Tag: String, CaseIterable {
         case node, cluster, configuration, routes, upstreams, members, keys, consumers
     }
 
-    /// A value in the path, the query or a header field.
     struct Parameter {
         enum Place: String {
             case path, query, header
@@ -29,7 +28,7 @@ struct OperationDescription {
         var schema: JSONValue
         var hasEntityTag = false
 
-        /// A document of the API.
+        /// Describes a JSON response whose schema is derived from `type`.
         static func document(_ type: any Decodable.Type, status: UInt16 = 200, hasEntityTag: Bool = false) -> Answer {
             Answer(status: status, schema: DocumentSchema.reference(to: type), hasEntityTag: hasEntityTag)
         }
@@ -44,15 +43,15 @@ struct OperationDescription {
     var parameters: [Parameter] = []
     var body: Body?
     var answer: Answer
-    /// The statuses of refusals, beside those that any request can meet.
+    /// The error status codes that this operation can return in addition to `commonErrorStatuses`.
     var problems: [UInt16] = []
 
-    /// Any request can be malformed (400), without the token (401), from a foreign page (403), too large (413, 431),
-    /// or late (408, 504).
+    /// The error status codes that any request can get: malformed (400), missing token (401), cross-site (403), too
+    /// large (413, 431) or timed out (408, 504).
     static let commonProblems: [UInt16] = [400, 401, 403, 408, 413, 431, 504]
-    /// A linearizable read needs a quorum (503).
+    /// A linearizable read fails with 503 if there is no quorum.
     static let reading: [UInt16] = [503]
-    /// So does a write.
+    /// A write fails with 503 if there is no quorum.
     static let writing: [UInt16] = [503]
 }
 

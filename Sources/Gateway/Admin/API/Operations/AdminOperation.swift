@@ -1,5 +1,5 @@
-/// One thing that a client can ask of the admin API. Requests are routed by these and the OpenAPI document lists
-/// them, so that the two can not differ. The raw value is the `operationId`.
+/// An operation of the admin API. Both request routing and the OpenAPI document are derived from this list, so they
+/// cannot diverge. The raw value is the OpenAPI `operationId`.
 package enum AdminOperation: String, CaseIterable, Sendable {
     case getDashboard, getLiveness, getReadiness, getMetrics, getDocument, getVersion, getNode, upgradeNode, getStatus,
         getHealth
@@ -69,11 +69,12 @@ package enum AdminOperation: String, CaseIterable, Sendable {
         }
     }
 
-    /// Served without a token: what says nothing of the cluster, for those who only watch over the process, and the page
-    /// that asks people for the token.
+    /// Whether the operation is served without a token. This applies to the liveness and readiness probes, which reveal
+    /// nothing about the cluster, and to the dashboard page, which prompts for the token.
     package var isOpen: Bool { self == .getDashboard || self == .getLiveness || self == .getReadiness }
 
-    /// Finds what a request asks for and the parameters in its path, or the answer that refuses it.
+    /// Returns the operation that matches the request's method and path, with the path parameters. Throws a 404 or 405
+    /// response if none matches.
     package static func find(
         _ request: AdminRequest
     ) throws(AdminRoute.Refused) -> (operation: AdminOperation, parameters: [String: String]) {
@@ -95,17 +96,18 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     private static let table = allCases.map { ($0, $0.endpoint) }
 }
 
-/// A method on a path with parameters in braces.
+/// An HTTP method and a path template whose parameters are in braces.
 package struct AdminEndpoint: Sendable {
     private enum Segment: Sendable {
         case literal(String)
         case parameter(String)
-        /// Written `{name...}`: this segment and all after it, with their slashes.
+        /// A parameter written as `{name...}`, which captures this segment and all following ones, including their
+        /// slashes.
         case rest(String)
     }
 
     package let method: HTTPMethod
-    /// As OpenAPI writes it.
+    /// The path template in OpenAPI syntax.
     package let template: String
     private let segments: [Segment]
 
@@ -119,12 +121,12 @@ package struct AdminEndpoint: Sendable {
         }
     }
 
-    /// HEAD is served wherever GET is.
+    /// Returns whether this endpoint serves `method`. A GET endpoint also serves HEAD.
     package func takes(_ method: HTTPMethod) -> Bool {
         method == self.method || (method == .head && self.method == .get)
     }
 
-    /// The parameters' values when `path` is this one.
+    /// Returns the values of the path parameters, or nil if `path` does not match the template.
     package func parameters(of path: [String]) -> [String: String]? {
         guard path.count >= segments.count else { return nil }
         var values: [String: String] = [:]

@@ -1,6 +1,5 @@
 import Posix
 
-/// What concerns upstreams and their backends.
 extension AdminRoute {
     static func modeChange(_ request: AdminRequest, _ path: PathParameters) throws(Refused) -> AdminRoute {
         let backend = try path.backend()

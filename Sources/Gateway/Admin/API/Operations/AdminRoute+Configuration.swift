@@ -1,6 +1,5 @@
 import Posix
 
-/// What concerns the gateway configuration.
 extension AdminRoute {
     static func upload(_ request: AdminRequest) throws(Refused) -> AdminRoute {
         guard let source = String(validating: request.body, as: UTF8.self) else {

@@ -1,6 +1,5 @@
 import Posix
 
-/// What concerns consumers.
 extension AdminRoute {
     static func consumer(_ request: AdminRequest, _ path: PathParameters) throws(Refused) -> AdminRoute {
         let document =

@@ -1,4 +1,3 @@
-/// What concerns keys.
 extension AdminRoute {
     static func prefix(_ request: AdminRequest) throws(Refused) -> String {
         let prefix = request.query["prefix"] ?? ""
@@ -15,7 +14,8 @@ extension AdminRoute {
         return .changeKey(key, value: request.body, try conditions(request.fields))
     }
 
-    /// RFC 9110, sections 13.1.1 and 13.1.2: `If-Match: "N"` or `*`, `If-None-Match: *`.
+    /// Parses the preconditions `If-Match: "N"`, `If-Match: *` and `If-None-Match: *` (RFC 9110, sections 13.1.1 and
+    /// 13.1.2).
     static func conditions(_ fields: AdminRequest.Fields) throws(Refused) -> [KeyChange.Condition] {
         switch (fields.ifMatch, fields.ifNoneMatch) {
         case (nil, nil): return [.any]

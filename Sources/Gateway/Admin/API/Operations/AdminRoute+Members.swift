@@ -1,6 +1,5 @@
 import Raft
 
-/// What concerns members and the leader.
 extension AdminRoute {
     static func addition(_ request: AdminRequest, of node: NodeID) throws(Refused) -> MemberChange.Wish {
         let document = try document(

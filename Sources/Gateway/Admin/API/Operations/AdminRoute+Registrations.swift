@@ -1,6 +1,5 @@
 import Posix
 
-/// What concerns backends that register themselves.
 extension AdminRoute {
     static func registration(_ request: AdminRequest) throws(Refused) -> Registration {
         let document = try document(

@@ -1,6 +1,5 @@
 import Posix
 
-/// What concerns routes.
 extension AdminRoute {
     static func weight(_ request: AdminRequest, _ path: PathParameters) throws(Refused) -> RouteWeightEdit {
         let document = try document(RouteWeightDocument.self, in: request, form: "{\"weight\": 5}")
@@ -12,7 +11,8 @@ extension AdminRoute {
         return RouteWeightEdit(route: path["route"], upstream: path["upstream"], weight: document.weight)
     }
 
-    /// `?method=GET&url=https://example.org/api&headers=X-Beta: 1&client=203.0.113.9`
+    /// Parses the request to explain from a query such as `?method=GET&url=https://example.org/api&headers=X-Beta:
+    /// 1&client=203.0.113.9`.
     static func explainedRequest(_ request: AdminRequest) throws(Refused) -> ExplainedRequest {
         guard let url = request.query["url"] else {
             throw refused(400, "no address is given", "add url, as in ?url=https://example.org/api")

@@ -2,7 +2,7 @@ import FoundationEssentials
 import Posix
 import Raft
 
-/// What a request to the admin API asks for, with every value read.
+/// A parsed admin API request: the operation together with its validated arguments.
 package enum AdminRoute: Sendable {
     case dashboard
     case live
@@ -14,26 +14,25 @@ package enum AdminRoute: Sendable {
     case upgrade
     case status(AdminServices.Consistency)
     case health(AdminServices.Consistency)
-    /// The one in force unless a revision is given.
+    /// Reads the configuration at the given revision, or the active configuration if the revision is nil.
     case readConfiguration(Revision?, AdminServices.Consistency)
     case history(AdminServices.Consistency)
-    /// From the one before to the one in force unless revisions are given.
+    /// Compares two revisions. `from` defaults to the previous revision and `to` to the active one.
     case difference(from: Revision?, to: Revision?, AdminServices.Consistency)
-    /// One of the expected revisions has to be in force; nil for any.
+    /// Restores an earlier revision. Unless `expected` is nil, the active revision must be among its elements.
     case rollback(to: Revision?, expected: [Revision]?)
     case validate(ConfigurationUpload)
     case apply(ConfigurationUpload, expected: [Revision]?)
-    /// All of them unless one is named.
+    /// Lists the named upstream, or all upstreams if the name is nil.
     case upstreams(named: String?, AdminServices.Consistency)
     case backends(AdminServices.Consistency)
     case setMode(BackendKey, BackendMode)
-    /// A change of the configuration's text, of the expected revision if there is one.
+    /// Edits the configuration's source text. Unless `expected` is nil, the active revision must be among its elements.
     case edit(ConfigurationEdit, expected: [Revision]?)
     case explain(ExplainedRequest, AdminServices.Consistency)
     case registrations(of: String, AdminServices.Consistency)
     case register(RegistrationKey, Registration)
     case deregister(RegistrationKey)
-    /// Those with a higher number.
     case events(after: UInt64, AdminServices.Consistency)
     case liveDocument
     case stream(LiveSubscription)
@@ -43,7 +42,7 @@ package enum AdminRoute: Sendable {
     case moveLeadership(to: NodeID?)
     case readKey(KeyName, AdminServices.Consistency)
     case listKeys(prefix: String, AdminServices.Consistency)
-    /// One of the conditions has to be met.
+    /// Sets a key, or deletes it if `value` is nil, provided that one of the conditions is met.
     case changeKey(KeyName, value: [UInt8]?, [KeyChange.Condition])
     case snapshot(AdminServices.Consistency)
     case consumers(AdminServices.Consistency)
@@ -52,8 +51,11 @@ package enum AdminRoute: Sendable {
     case setConsumerPassword(of: String, to: String)
     case purgeCache(CachePurge)
 
-    /// Finds the route, or the answer that refuses the request. `names` are host names under which the API may be
-    /// reached; `token` is what clients have to show.
+    /// Authorizes and parses a request, or throws the error response for it.
+    ///
+    /// - Parameters:
+    ///   - allowedHosts: The host names under which the API may be reached.
+    ///   - token: The token that clients must present, if any.
     package static func find(
         _ request: AdminRequest, names: Set<String>, token: AdminToken? = nil
     ) throws(Refused) -> AdminRoute {
@@ -61,7 +63,7 @@ package enum AdminRoute: Sendable {
         return try read(operation, request, PathParameters(values: parameters))
     }
 
-    /// What the head asks for, if the client may.
+    /// Finds the operation for a request head and checks that the client may call it.
     static func admit(
         _ request: AdminRequest, names: Set<String>, token: AdminToken?
     ) throws(Refused) -> (operation: AdminOperation, parameters: [String: String]) {
@@ -143,7 +145,7 @@ package enum AdminRoute: Sendable {
         }
     }
 
-    /// The answer to a request that is not served.
+    /// An error that carries the response to a rejected request.
     package struct Refused: Error {
         package let response: AdminResponse
     }
@@ -152,7 +154,6 @@ package enum AdminRoute: Sendable {
         Refused(response: .problem(status, wrong, right: right))
     }
 
-    /// The values of the parameters in the path that the operation declares.
     struct PathParameters {
         let values: [String: String]
 
@@ -162,7 +163,7 @@ package enum AdminRoute: Sendable {
         }
     }
 
-    /// `?stale`, `?stale=true`.
+    /// Parses the `stale` query parameter, which may be written as `?stale` or `?stale=true`.
     static func consistency(_ request: AdminRequest) throws(Refused) -> AdminServices.Consistency {
         switch request.query["stale"] {
         case nil, "false": return .linearizable
@@ -171,7 +172,7 @@ package enum AdminRoute: Sendable {
         }
     }
 
-    /// The body as a document; `form` shows what it should be.
+    /// Decodes the JSON request body. If the body is invalid, the error response shows `example`.
     static func document<Document: Decodable>(
         _ type: Document.Type, in request: AdminRequest, form: String
     ) throws(Refused) -> Document {
@@ -201,7 +202,8 @@ package enum AdminRoute: Sendable {
         return revision.number
     }
 
-    /// `?only=status,event`, and the field that a browser sends when it comes back.
+    /// Parses an event stream subscription from `?only=status,event`, `?after=N`, and the `Last-Event-ID` header that a
+    /// browser sends when it reconnects.
     private static func subscription(_ request: AdminRequest) throws(Refused) -> LiveSubscription {
         var subscription = LiveSubscription()
         let asked = try number(ofEvent: request.query["after"], "the parameter after")
@@ -219,7 +221,7 @@ package enum AdminRoute: Sendable {
         return subscription
     }
 
-    /// RFC 9110, section 13.1.1, for the strong entity tags that revisions are.
+    /// Parses the revision numbers in an `If-Match` value (RFC 9110, section 13.1.1). Revisions are strong entity tags.
     static func numbers(ifMatch field: String) throws(Refused) -> [UInt64] {
         let tags = AdminResponse.tags(in: field)
         let numbers = tags.prefix(maximumTags).compactMap { tag -> UInt64? in

@@ -1,12 +1,13 @@
-/// Reads the fields of compressed heads, RFC 7541.
+/// Decodes HPACK header blocks (RFC 7541).
 package struct FieldDecoder {
-    /// Of a name or a value, as it is sent.
+    /// The limit for the encoded length of a field name or value.
     private static let longestText = 64 << 10
-    /// Where texts are written that are in Huffman's code: a name and a value, and a name that is forgotten for its new value.
+    /// The size of the decoder's scratch buffer. It holds a Huffman-decoded name and value, plus a copy of a name whose
+    /// table entry may be evicted by the new field.
     package static let scratchCapacity = 2 * longestText * 8 / 5 + FieldMemory.standardLimit
 
     private var memory = FieldMemory()
-    /// Whether the peer may still change how much is remembered: only in front of all fields.
+    /// True while a dynamic table size update is allowed, which is only before the first field of a block.
     private var mayResize = true
 
     package init() {}
@@ -15,7 +16,8 @@ package struct FieldDecoder {
 
     package mutating func begin() { mayResize = true }
 
-    /// The next field of `block`; nil when the rest is no whole one. Its text stays until the next call.
+    /// Decodes the next field of `block`, or returns nil if the remaining bytes are not a complete field. The field's
+    /// name and value stay valid until the next call.
     @inline(__always)
     package mutating func next(
         _ block: UnsafeRawBufferPointer, at position: inout Int, _ scratch: UnsafeMutableRawPointer
@@ -60,9 +62,10 @@ package struct FieldDecoder {
         var field: StreamField
         if index > 0 {
             field = try self.field(index)
-            // A malformed value must not spoil later messages, which may be those of other users.
+            // Only the name is reused from the table entry. The entry's invalid value must not taint later messages,
+            // which may belong to other users.
             if !field.isSound { field.isSound = StreamField.isName(field.name) }
-            // The old field may be forgotten for this one.
+            // Copy the name, because inserting the new field may evict the entry that holds it.
             if index > StaticFields.count, isRemembered { field.name = reader.keep(field.name) }
         } else {
             guard let name = try reader.text(Self.longestText) else { return nil }
@@ -79,7 +82,8 @@ package struct FieldDecoder {
     }
 }
 
-/// Reads the numbers and texts of a header block, RFC 7541 section 5. Nil means that more bytes are needed.
+/// Reads the integers and string literals of a header block (RFC 7541 section 5). Its methods return nil if they need
+/// more bytes.
 private struct BlockReader {
     private static let greatestNumber = 1 << 20
 
@@ -96,7 +100,7 @@ private struct BlockReader {
     @inline(__always)
     var first: UInt8? { position < block.count ? block[position] : nil }
 
-    /// The number that begins in the last bits of the next byte.
+    /// Reads an HPACK integer that starts in the low `prefixBits` bits of the next byte.
     @inline(__always)
     mutating func number(bits: UInt8) throws(StreamError) -> Int? {
         guard let first else { return nil }
@@ -137,7 +141,7 @@ private struct BlockReader {
         return UnsafeRawBufferPointer(start: target, count: length)
     }
 
-    /// Copies a text out of the way.
+    /// Copies a string into the scratch buffer, where changes to the dynamic table cannot affect it.
     mutating func keep(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         guard let source = text.baseAddress else { return text }
         scratch.copyMemory(from: source, byteCount: text.count)

@@ -1,40 +1,46 @@
-/// Compresses heads, RFC 7541. A field is remembered when it is the first one of its name, or comes again as it was: so those that
-/// are always new cost the others no room.
+/// Encodes HPACK header blocks (RFC 7541). A field enters the dynamic table only if it is the first with its name or
+/// repeats with the same value, so that fields whose values always change do not evict the others.
 package struct FieldEncoder {
-    /// What a field needs beside its name and value, and a head beside its fields.
+    /// An upper bound for the encoded bytes that a field needs beyond its name and value, and that a block needs beyond
+    /// its fields.
     static let overhead = 16
     private static let places = 64
 
-    /// Longer names are not remembered.
+    /// Fields with longer names are never added to the dynamic table.
     private static let longestName = 64
     private static let known: UInt8 = 128
 
     private var memory = FieldMemory()
-    /// By what they hash to: where in the memory a field, and one of the same name, may be.
+    /// Hash tables of likely ring indices in the dynamic table. `fieldBuckets` is keyed by name and value, and
+    /// `nameBuckets` by name alone.
     private var fields = InlineArray<64, UInt8>(repeating: 0)
     private var names = InlineArray<64, UInt8>(repeating: 0)
-    /// Hashes of fields that were looked for.
+    /// The hashes of recent fields that were not found in the dynamic table. A field that misses a second time is
+    /// added.
     private var missed = InlineArray<64, UInt16>(repeating: 0)
-    /// By its place in heads with as many fields: where in the memory the last one was, or from `known` on, which of those that
-    /// everybody knows. Most heads are like the one before.
+    /// Predicts each field's table entry from the field's position and the head's field count, since most heads
+    /// resemble the previous one. A value is a ring index in the dynamic table, or `staticGuessBase` plus a static
+    /// table index.
     private var guesses = InlineArray<64, UInt8>(repeating: 0)
-    /// The least that the peer has asked for since the last head.
+    /// The smallest table size that the peer has set since the last header block. The next block must signal it (RFC
+    /// 7541 section 4.2).
     private var smallestLimit: Int?
-    /// The way to the peer is long: texts are in Huffman's code where that is shorter.
+    /// True if strings are Huffman-coded whenever that makes them shorter. This pays off only on a long network path.
     private let isCompact: Bool
 
     package init(isCompact: Bool) { self.isCompact = isCompact }
 
     package func deallocate() { memory.deallocate() }
 
-    /// The peer remembers no more than `limit`.
+    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE, capped at the default size.
     package mutating func setLimit(_ limit: Int) {
         let limit = min(limit, FieldMemory.standardLimit)
         smallestLimit = min(smallestLimit ?? limit, limit)
         memory.setLimit(limit)
     }
 
-    /// Writes a head to `target`, where there must be `fields.roomForHead` bytes; the end of it there.
+    /// Encodes a header block at `target`, which must have space for `fields.maxEncodedSize` bytes, and returns the end
+    /// of the block.
     package mutating func encode(_ fields: borrowing FieldVector, to target: UnsafeMutableRawPointer)
         -> UnsafeMutableRawPointer
     {
@@ -57,7 +63,7 @@ package struct FieldEncoder {
         return output.end
     }
 
-    /// The index of a field that is at the same place again; nil for another one.
+    /// Returns the HPACK index of the guessed table entry if that entry equals `field`, and nil otherwise.
     @inline(__always)
     private func recall(_ field: FieldVector.Field, from guess: UInt8) -> Int? {
         if guess >= Self.known {
@@ -116,7 +122,8 @@ package struct FieldEncoder {
         output.write(value, isCompact: isCompact)
     }
 
-    /// Whoever can send fields on the same connection and see how long it gets must not be able to guess them (RFC 7541 section 7.1).
+    /// Returns whether a field must never be indexed. An attacker who can send fields on the same connection and
+    /// observe their compressed size could otherwise guess its value (RFC 7541 section 7.1).
     private static func isSecret(_ name: UnsafeRawBufferPointer) -> Bool {
         switch name.count {
         case 6: name.isExactly("cookie")
@@ -134,7 +141,7 @@ package struct FieldEncoder {
     }
 }
 
-/// Numbers and texts of a block of fields, RFC 7541 section 5.
+/// Writes the integers and string literals of a header block (RFC 7541 section 5).
 private struct BlockWriter {
     private(set) var end: UnsafeMutableRawPointer
 
@@ -146,7 +153,7 @@ private struct BlockWriter {
         end += 1
     }
 
-    /// Writes a number that begins in the last bits of a byte, whose others are `pattern`.
+    /// Writes an HPACK integer that starts in the low `prefixBits` bits of a byte whose high bits are `pattern`.
     @inline(__always)
     mutating func write(_ number: Int, bits: UInt8, _ pattern: UInt8) {
         let mask = 1 << Int(bits) - 1

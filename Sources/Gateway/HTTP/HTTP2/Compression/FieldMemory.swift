@@ -1,13 +1,14 @@
 import Glibc
 
-/// The fields that both ends of a connection remember, the newest first (RFC 7541 section 2.3.2). Each lies in one piece. A
-/// connection that has said little holds little memory.
+/// The HPACK dynamic table (RFC 7541 section 2.3.2), indexed from the newest entry. Each entry is stored contiguously.
+/// Storage grows on demand, so a connection with little traffic uses little memory.
 struct FieldMemory {
-    /// As long as nobody says otherwise, RFC 9113 section 6.5.2. The gateway neither allows nor uses more.
+    /// The initial value of SETTINGS_HEADER_TABLE_SIZE (RFC 9113 section 6.5.2). The gateway neither allows nor uses a
+    /// larger table.
     static let standardLimit = 4096
-    /// What a field counts beside its text.
+    /// The bytes that an entry counts towards the table size in addition to its name and value (RFC 7541 section 4.1).
     private static let overhead = 32
-    /// So many empty fields fit.
+    /// The maximum number of entries, which is reached if all names and values are empty.
     private static let ring = standardLimit / overhead
     private static func place(_ number: Int) -> Int { number & (ring - 1) }
 
@@ -15,7 +16,8 @@ struct FieldMemory {
         fileprivate var start: UInt16
         fileprivate var nameCount: UInt16
         fileprivate var valueCount: UInt16
-        /// Of whoever remembers it.
+        /// Opaque data that the table's owner stores with the entry. The decoder caches the field's role and validity
+        /// here.
         var note: UInt16
 
         fileprivate var count: Int { Int(nameCount) + Int(valueCount) }
@@ -25,10 +27,10 @@ struct FieldMemory {
     private var text: UnsafeMutableRawPointer?
     private var textCapacity = 0
     private var textEnd = 0
-    /// Where in the ring the newest one is.
+    /// The ring index of the newest entry.
     private var newest = 0
     private(set) var count = 0
-    /// As the limit counts them.
+    /// The table size as HPACK counts it: names, values and the overhead of each entry.
     private var size = 0
     private(set) var limit = standardLimit
 
@@ -51,7 +53,7 @@ struct FieldMemory {
         if count == 0 { textEnd = 0 }
     }
 
-    /// By age: 0 is the newest one.
+    /// Returns the entry with the given age, where 0 is the newest entry.
     @inline(__always)
     subscript(age: Int) -> (name: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, note: UInt16) {
         guard let entries, let text, age < count else { return (.empty, .empty, 0) }
@@ -63,21 +65,22 @@ struct FieldMemory {
         )
     }
 
-    /// How old the field at a place of the ring is; nil when it is forgotten.
+    /// Returns the age of the entry at a ring index, or nil if that entry has been evicted.
     @inline(__always)
     func age(at place: Int) -> Int? {
         let age = Self.place(newest - place)
         return age < count ? age : nil
     }
 
-    /// Whether a field of that size would be remembered.
     @inline(__always)
     func hasRoom(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         name.count + value.count + Self.overhead <= limit
     }
 
-    /// Remembers a field, for which older ones may be forgotten. One that is too long leaves none.
-    /// - Returns: its place in the ring.
+    /// Adds a field, evicting the oldest entries as needed. A field that is larger than the table empties the table
+    /// instead.
+    ///
+    /// - Returns: The ring index of the newest entry.
     @discardableResult
     mutating func insert(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, note: UInt16) -> Int {
         guard hasRoom(name, value) else {
@@ -100,8 +103,8 @@ struct FieldMemory {
         return newest
     }
 
-    /// Room for a text behind the newest one. The texts move to the front when the end is reached, and to twice as much memory where
-    /// they fill more than half of it.
+    /// Returns space for `length` bytes after the newest entry. At the end of the storage, the live entries are moved
+    /// to the front, and the storage is doubled if they would fill more than half of it.
     private mutating func makeRoom(_ length: Int) -> UnsafeMutableRawPointer {
         if let text, textEnd + length <= textCapacity { return text + textEnd }
         let held = size - count * Self.overhead

@@ -1,9 +1,10 @@
-/// The code in which texts of heads can be, RFC 7541 appendix B. It is canonical: how long the codes are says all about them.
+/// The Huffman code for HPACK string literals (RFC 7541 appendix B). The code is canonical, so the code lengths alone
+/// define it.
 struct HuffmanCode: Sendable {
-    /// Its tables stay for as long as the process.
+    /// The single instance, whose tables are never freed.
     static let standard = HuffmanCode()
 
-    /// Of each byte's code, and of the one that stands for the end and never comes, in bits.
+    /// The code length in bits for each byte value, and lastly for the EOS symbol, which must never appear in a string.
     private static let lengths: [UInt8] = [
         13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28,
         28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15,
@@ -17,19 +18,20 @@ struct HuffmanCode: Sendable {
     ]
     private static let longest = 30
 
-    /// The codes of one length: the first one, how many there are, and where their symbols begin.
+    /// The Huffman codes of one length: the first code, the number of codes, and the index of their first symbol.
     private struct Rank {
         var first: UInt32 = 0
         var count: UInt32 = 0
         var start = 0
     }
 
-    /// By byte: the code, and above it its length.
+    /// The encoding table, indexed by byte value. The low 32 bits hold the code and the high bits its length.
     private nonisolated(unsafe) let codes: UnsafeMutablePointer<UInt64>
-    /// By the next eight bits: the byte that they begin with, and above it the length of its code; 0 where that is longer.
+    /// The fast decoding table, indexed by the next eight input bits. The low byte holds the symbol and the high byte
+    /// its code length. An entry is 0 if the code is longer than eight bits.
     private nonisolated(unsafe) let short: UnsafeMutablePointer<UInt16>
     private nonisolated(unsafe) let ranks: UnsafeMutablePointer<Rank>
-    /// In the order of their codes.
+    /// All symbols, sorted by their Huffman code.
     private nonisolated(unsafe) let symbols: UnsafeMutablePointer<UInt16>
 
     private init() {
@@ -57,10 +59,11 @@ struct HuffmanCode: Sendable {
         }
     }
 
-    /// Decodes a text into `target`, where there must be room for 8/5 of its bytes.
-    /// - Returns: how many bytes it has; nil for what is no text.
+    /// Decodes a Huffman-coded string into `target`, which must hold 8/5 times the size of `source`.
+    ///
+    /// - Returns: The decoded length, or nil if the input is invalid.
     func decode(_ source: UnsafeRawBufferPointer, into target: UnsafeMutablePointer<UInt8>) -> Int? {
-        // The next bits, the first one on top, and how many of them there are.
+        // `bits` buffers the next input bits, most significant first, and `bitCount` says how many of them are valid.
         var (bits, held): (UInt64, Int) = (0, 0)
         var (position, count) = (0, 0)
         while true {
@@ -86,7 +89,7 @@ struct HuffmanCode: Sendable {
             bits &<<= UInt64(length)
             held &-= length
         }
-        // The rest is padding: at most seven bits, all of them 1.
+        // The remaining bits must be padding: at most seven bits, all set to 1.
         let isPadded = held < 8 && bits == ~0 << UInt64(64 - held) || held == 0
         return isPadded ? count : nil
     }
@@ -101,14 +104,15 @@ struct HuffmanCode: Sendable {
             left >= 8
             ? start.loadUnaligned(fromByteOffset: position, as: UInt64.self)
             : TextHash.word(start + position, left)
-        // Of a byte that has no room in full, the first bits come twice.
+        // A byte that fits only partly is loaded again by the next refill. That is harmless, because the same bits are
+        // ORed in.
         bits |= UInt64(bigEndian: word) &>> UInt64(held)
         let count = min(left, (64 &- held) / 8)
         position &+= count
         held &+= 8 &* count
     }
 
-    /// The symbol whose long code `bits` begin with.
+    /// Looks up the symbol at the start of `bits` when its code is longer than eight bits.
     private func find(_ bits: UInt64) -> (symbol: Int, length: Int)? {
         for length in 9...Self.longest {
             let rank = ranks[length]
@@ -118,14 +122,13 @@ struct HuffmanCode: Sendable {
         return nil
     }
 
-    /// How many bytes a text has in this code.
     func byteCount(_ text: UnsafeRawBufferPointer) -> Int {
         var bits = 0
         for byte in text { bits += Int(codes[Int(byte)] >> 32) }
         return (bits + 7) / 8
     }
 
-    /// Encodes a text into `target`, where there must be room for it; the end of it there.
+    /// Huffman-codes `text` into `target`, which must be large enough, and returns the end of the output.
     func encode(
         _ text: UnsafeRawBufferPointer, into target: UnsafeMutablePointer<UInt8>
     ) -> UnsafeMutablePointer<UInt8> {

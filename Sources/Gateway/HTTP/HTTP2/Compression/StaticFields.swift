@@ -1,6 +1,6 @@
-/// The fields that everybody knows, RFC 7541 appendix A.
+/// The HPACK static table (RFC 7541 appendix A).
 struct StaticFields: Sendable {
-    /// It stays for as long as the process.
+    /// The single instance, whose tables are never freed.
     static let standard = StaticFields()
     static let count = 61
 
@@ -22,9 +22,9 @@ struct StaticFields: Sendable {
     ]
     private static let places = 256
 
-    /// From 1 on.
+    /// The entries of the static table by HPACK index, which starts at 1.
     private nonisolated(unsafe) let entries: UnsafeMutablePointer<StreamField>
-    /// By what a name hashes to, or the next place behind it: the first field of that name; 0 for none.
+    /// A hash table with linear probing that maps a name to the index of its first entry. An empty bucket holds 0.
     private nonisolated(unsafe) let firsts: UnsafeMutablePointer<UInt8>
 
     private init() {
@@ -47,7 +47,7 @@ struct StaticFields: Sendable {
     @inline(__always)
     subscript(index: Int) -> StreamField { entries[index] }
 
-    /// The first field of a name, with what that hashes to; 0 when there is none.
+    /// Returns the index of the first entry with `name`, whose hash is `hash`, or 0 if there is none.
     func first(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
         var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
         while firsts[place] != 0 {
@@ -57,7 +57,8 @@ struct StaticFields: Sendable {
         return 0
     }
 
-    /// The field of the same name as the one at `index` that has this value; nil when there is none.
+    /// Returns the index of the entry that has `value` and the same name as the entry at `index`, or nil if there is
+    /// none.
     func index(of value: UnsafeRawBufferPointer, from index: Int) -> Int? {
         var index = index
         while !entries[index].value.isEmpty {

@@ -1,11 +1,12 @@
-/// A field of a head as HTTP/2 has it. Name and value stay where they were decoded, until the next field is.
+/// A decoded HTTP/2 field. Its name and value point into the decoder's buffers and stay valid only until the next field
+/// is decoded.
 package struct StreamField {
-    /// What a name means to the rules of RFC 9113 section 8.
+    /// Classifies a field name for the message validation rules of RFC 9113 section 8.
     package enum Role: UInt8 {
         case ordinary
         case authority, method, path, scheme, `protocol`, status, unknownPseudo
         case host, length, trailers, priority
-        /// Says something of a connection of HTTP/1.1.
+        /// A connection-specific field of HTTP/1.1, which HTTP/2 forbids (RFC 9113 section 8.2.2).
         case connection
 
         init(_ name: UnsafeRawBufferPointer) {
@@ -47,10 +48,11 @@ package struct StreamField {
     package var name: UnsafeRawBufferPointer
     package var value: UnsafeRawBufferPointer
     package var role: Role
-    /// Name and value have only characters that they may have (RFC 9113 section 8.2.1).
+    /// True if the name and the value contain only permitted characters (RFC 9113 section 8.2.1).
     package var isSound: Bool
 
-    /// Servers of gRPC send the message of a status as it is, also with spaces at its ends.
+    /// Strips whitespace around the value and validates the field again. gRPC servers send their status messages
+    /// verbatim, including such whitespace.
     mutating func trim() {
         var (start, end) = (0, value.count)
         while start < end, value[start].isWhitespace { start += 1 }
@@ -59,14 +61,14 @@ package struct StreamField {
         isSound = Self.isName(name) && Self.isValue(value)
     }
 
-    /// A token in lower case, behind the colon of a pseudo field.
+    /// Returns whether `name` is a lowercase token, optionally preceded by the colon of a pseudo-header field.
     static func isName(_ name: UnsafeRawBufferPointer) -> Bool {
         let start = name.first == .colon ? 1 : 0
         return name.count > start && Scan.tokenEnd(name.bytes, from: start) == name.count
             && TextHash.isSame(name, name)
     }
 
-    /// Without control characters, and without white space at its ends.
+    /// Returns whether `value` has no control characters and no leading or trailing whitespace.
     static func isValue(_ value: UnsafeRawBufferPointer) -> Bool {
         guard let first = value.first, let last = value.last else { return true }
         return !first.isWhitespace && !last.isWhitespace && Scan.valueEnd(value.bytes, from: 0) == value.count

@@ -1,4 +1,4 @@
-/// Numbers by which short texts are found again, made of eight bytes at a time.
+/// Hashes and compares short field names and values for HPACK table lookups, eight bytes at a time.
 enum TextHash {
     @inline(__always)
     static func hash(_ text: UnsafeRawBufferPointer, from start: UInt64 = 0) -> UInt64 {
@@ -12,7 +12,6 @@ enum TextHash {
         return position < text.count ? mix(hash, word(base + position, text.count &- position)) : hash
     }
 
-    /// Writes a name in lower case; the hash of that.
     @inline(__always)
     static func fold(_ name: UnsafeRawBufferPointer, into target: UnsafeMutableRawPointer) -> UInt64 {
         guard let base = name.baseAddress else { return 0 }
@@ -31,7 +30,6 @@ enum TextHash {
         return hash
     }
 
-    /// Whether a name is `folded` in lower case.
     @inline(__always)
     static func isSame(_ folded: UnsafeRawBufferPointer, _ name: UnsafeRawBufferPointer) -> Bool {
         guard folded.count == name.count, let known = folded.baseAddress, let base = name.baseAddress else {
@@ -55,7 +53,7 @@ enum TextHash {
         return product ^ product &>> 32
     }
 
-    /// One to seven bytes, and zeros.
+    /// Loads one to seven bytes into a zero-padded word without reading past them.
     @inline(__always)
     static func word(_ bytes: UnsafeRawPointer, _ count: Int) -> UInt64 {
         if count >= 4 {

@@ -1,7 +1,7 @@
-/// What a frame is, RFC 9113 section 6.
+/// The type of an HTTP/2 frame (RFC 9113 section 6).
 enum FrameKind: UInt8 {
     case data, headers, priority, reset, settings, pushPromise, ping, goAway, windowUpdate, continuation
-    /// RFC 9218 section 7.1.
+    /// The PRIORITY_UPDATE frame of RFC 9218 section 7.1.
     case priorityUpdate = 16
 }
 
@@ -14,10 +14,11 @@ struct FrameFlags: OptionSet {
     static let priority = FrameFlags(rawValue: 32)
 }
 
-/// What each frame begins with, RFC 9113 section 4.1.
+/// The 9-byte header of an HTTP/2 frame (RFC 9113 section 4.1).
 struct FrameHead {
     static let byteCount = 9
-    /// Every peer takes so much at once, and the gateway takes no more.
+    /// The initial value of SETTINGS_MAX_FRAME_SIZE. Every peer accepts frames of this size, and the gateway accepts no
+    /// larger ones.
     static let longestPayload = 16 << 10
 
     let kind: UInt8
@@ -29,7 +30,7 @@ struct FrameHead {
         (self.kind, self.flags, self.stream, self.length) = (kind.rawValue, flags, stream, length)
     }
 
-    /// There must be `byteCount` bytes.
+    /// Parses a frame header. `bytes` must hold at least `byteCount` bytes.
     @inline(__always)
     init(_ bytes: UnsafeRawBufferPointer) {
         let start = UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self))
@@ -39,7 +40,8 @@ struct FrameHead {
         stream = Int32(bytes.number(at: 5) & 0x7fff_ffff)
     }
 
-    /// What a whole payload of DATA or HEADERS carries, without padding and the old priorities. Nil if they do not fit.
+    /// Strips the padding and the deprecated priority fields from a complete DATA or HEADERS payload. Returns nil if
+    /// the payload is too short to contain them.
     @inline(__always)
     func content(of payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var (start, end) = (0, payload.count)
@@ -48,7 +50,7 @@ struct FrameHead {
         return start <= end ? UnsafeRawBufferPointer(rebasing: payload[start..<end]) : nil
     }
 
-    /// Writes the head in front of a payload; where that begins.
+    /// Writes the frame header to `target` and returns the address at which the payload starts.
     @inline(__always)
     @discardableResult
     func write(to target: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
@@ -60,7 +62,6 @@ struct FrameHead {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Four bytes, the highest first.
     @inline(__always)
     func number(at position: Int) -> UInt32 {
         UInt32(bigEndian: loadUnaligned(fromByteOffset: position, as: UInt32.self))

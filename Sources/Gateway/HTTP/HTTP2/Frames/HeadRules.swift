@@ -1,4 +1,4 @@
-/// Checks which fields a head has, and in which order, RFC 9113 section 8.
+/// Validates the presence and order of the fields in an HTTP/2 head or trailer section (RFC 9113 section 8).
 package struct HeadRules {
     package enum Section {
         case request, response, trailer
@@ -6,7 +6,7 @@ package struct HeadRules {
 
     package enum Verdict {
         case goesOn
-        /// It says nothing, and goes no further.
+        /// The field is harmless but meaningless here, so it is dropped.
         case isIdle
         case isMalformed
     }
@@ -24,9 +24,8 @@ package struct HeadRules {
 
     package let section: Section
     private var seen: Seen = []
-    /// Of a response.
+    /// The status code of a response, or 0 until `:status` has been seen.
     private(set) var status: UInt16 = 0
-    /// Of the body, where it is stated.
     private(set) var length: UInt64?
 
     package init(_ section: Section) { self.section = section }
@@ -66,7 +65,7 @@ package struct HeadRules {
     private mutating func readStatus(_ value: UnsafeRawBufferPointer) -> Bool {
         guard value.count == 3, value.allSatisfy({ $0 &- 0x30 < 10 }) else { return false }
         status = value.reduce(0) { $0 * 10 + UInt16($1 - 0x30) }
-        // There are no upgrades.
+        // HTTP/2 does not support 101 Switching Protocols.
         return status >= 100 && status != 101
     }
 
@@ -102,8 +101,10 @@ package struct HeadRules {
         return value.reduce(0) { $0 * 10 + UInt64($1 - 0x30) }
     }
 
-    /// Whether the head has all that it needs.
-    /// - Parameter isEnd: nothing follows it.
+    /// Returns whether the head has all the pseudo-header fields that it requires, and may end or continue the stream
+    /// as it does.
+    ///
+    /// - Parameter endsStream: True if the HEADERS frame had END_STREAM set.
     package func isWhole(isEnd: Bool) -> Bool {
         switch section {
         case .trailer: return isEnd
@@ -121,7 +122,8 @@ package struct HeadRules {
         return !seen.isDisjoint(with: [Seen(.authority), Seen(.host)])
     }
 
-    /// How long the body has to be; nil where that is not known. It is never as long as a head without one says.
+    /// Returns the required total length of the DATA payloads, or nil if it is unknown. A response that cannot have a
+    /// body requires 0, whatever its Content-Length says.
     package func bodyLength(toHead isHead: Bool) -> UInt64? {
         switch section {
         case .request: seen.contains(.connect) ? nil : length

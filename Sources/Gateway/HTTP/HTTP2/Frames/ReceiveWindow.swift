@@ -1,4 +1,5 @@
-/// How much a peer may send, RFC 9113 section 5.2. It opens again when half of it was used, so that few frames have to say so.
+/// An inbound HTTP/2 flow-control window (RFC 9113 section 5.2). It is replenished only once half of it has been
+/// consumed, which keeps WINDOW_UPDATE frames rare.
 package struct ReceiveWindow {
     package static let standard: Int32 = 65_535
 
@@ -8,7 +9,7 @@ package struct ReceiveWindow {
 
     package init(_ size: Int32 = standard) { (self.size, room) = (size, size) }
 
-    /// False when the peer may not send so much.
+    /// Charges received bytes to the window. Returns false if the peer has exceeded the window.
     @inline(__always)
     package mutating func receive(_ count: Int) -> Bool {
         guard count <= Int(room) else { return false }
@@ -16,8 +17,11 @@ package struct ReceiveWindow {
         return true
     }
 
-    /// Bytes that came were used; by how much the window opens now, which the peer has to be told.
-    /// - Parameter isShared: streams that stand still may hold so much of it that half of it is never used.
+    /// Records that received bytes were consumed, and returns the increment to send in a WINDOW_UPDATE, or 0 if none is
+    /// due.
+    ///
+    /// - Parameter isShared: True for the connection window. Stalled streams may hold so much of it that the halfway
+    ///   mark is never reached, so it is also replenished when it runs low.
     @inline(__always)
     package mutating func use(_ count: Int, isShared: Bool = false) -> Int32 {
         used += Int32(count)
@@ -27,7 +31,7 @@ package struct ReceiveWindow {
         return used
     }
 
-    /// The same for a larger window.
+    /// Enlarges the window and returns the increment to send in a WINDOW_UPDATE.
     mutating func grow(to size: Int32) -> Int32 {
         let more = size - self.size
         self.size = size

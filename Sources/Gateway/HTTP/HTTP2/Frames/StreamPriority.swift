@@ -1,13 +1,14 @@
-/// In which order the streams of a connection are sent, RFC 9218 section 4.
+/// The priority parameters that determine the order in which the streams of a connection are sent (RFC 9218 section 4).
 package struct StreamPriority: Equatable, Sendable {
-    /// From 0, the first, to 7.
+    /// The urgency, from 0 (sent first) to 7 (sent last).
     package private(set) var urgency: UInt8 = 3
-    /// It takes turns with others of the same urgency. For whoever says nothing, so that a long answer does not hold up the others.
+    /// True if the stream is interleaved with others of the same urgency. It is true for clients that send no priority,
+    /// so that a large response does not block the others.
     package private(set) var isIncremental = true
 
     package init() {}
 
-    /// Reads the field `Priority`, a dictionary of RFC 9651. Members that are neither of these are passed over.
+    /// Parses the Priority field, a structured dictionary (RFC 9651). Members other than `u` and `i` are ignored.
     package init(_ field: UnsafeRawBufferPointer) {
         isIncremental = false
         var start = 0

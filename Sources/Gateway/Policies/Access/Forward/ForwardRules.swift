@@ -1,18 +1,19 @@
 import Posix
 
-/// `ForwardSettings` in plain memory.
+/// The compiled form of `ForwardSettings`. It writes the subrequest to an external authentication server and extracts
+/// the client's identity from the response.
 struct ForwardRules {
-    /// For which the other server is waited for, once it is connected.
+    /// How long the gateway waits for the authentication server's response once it is connected.
     static let patience = Nanoseconds.seconds(5)
 
-    /// Of its upstream, within the targets of the table.
+    /// The index of the authentication server's upstream in `RoutingTable.targets`.
     let target: Int32
     let signIn: CompiledText?
     private let provider: UnsafeRawBufferPointer
     private let path: UnsafeRawBufferPointer
     private let copied: UnsafeBufferPointer<UnsafeRawBufferPointer>
 
-    /// - Parameter name: of the auth provider.
+    /// - Parameter name: The name of the auth provider.
     init(_ settings: ForwardSettings, name: String, target: Int32, in memory: PlanMemory) {
         self.target = target
         signIn = settings.signIn.map { CompiledText($0, in: memory) }
@@ -21,9 +22,10 @@ struct ForwardRules {
         copied = memory.copy(settings.copyHeaders.map { memory.copy($0) })
     }
 
-    /// Writes what the other server is asked: the head of a request, without what concerns its body and its connection.
-    /// - Parameter statements: what only the gateway says of clients.
-    /// - Returns: the number of bytes written to `buffer`, nil if they do not fit.
+    /// Writes the head of the forward-auth subrequest: the client's request without its hop-by-hop and content fields.
+    ///
+    /// - Parameter identityFields: The fields that only the gateway may set. The client's values are omitted.
+    /// - Returns: The number of bytes written to `buffer`, or nil if the head does not fit.
     func writeQuestion(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ facts: RequestFacts,
         _ statements: FieldNames, backend: SocketAddress, into buffer: UnsafeMutableRawBufferPointer
@@ -61,14 +63,16 @@ struct ForwardRules {
         output.write(facts.query)
     }
 
-    /// Conditions and ranges are about what the backend answers, other fields about a body that is not there.
+    /// Whether a field must be left out of the forward-auth subrequest. `If-*` and `Range` apply to the backend's
+    /// response, and `Content-*` describes a body that is not sent.
     private func isOfContent(_ name: ByteSlice, _ source: UnsafeRawBufferPointer) -> Bool {
         let start = ByteSlice(offset: name.start, count: min(Int(name.count), 8))
         return source.equals(name, "range") || source.equals(start, "content-")
             || (name.count > 3 && source.equals(ByteSlice(offset: name.start, count: 3), "if-"))
     }
 
-    /// Who the other server says it is. Nil if the name can not be passed on as it is: two clients could look alike.
+    /// Returns the identity that the authentication server's response asserts. Returns nil if the user name cannot be
+    /// forwarded verbatim, because two different clients could then look alike.
     func identity(
         in head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> TokenIdentity? {
@@ -78,7 +82,7 @@ struct ForwardRules {
                 guard source.equals(fields[index].name, name) else { continue }
                 let bytes = source[fields[index].value.range]
                 let value = String(decoding: bytes, as: UTF8.self)
-                // One that is folded over lines would begin another. What is not UTF-8 has been replaced.
+                // A folded value would start a new field line, and decoding has replaced any invalid UTF-8.
                 let isWhole = bytes.allSatisfy { $0 >= 0x20 && $0 != 0x7f } && value.utf8.elementsEqual(bytes)
                 if place == 0, !isWhole || bytes.count > TokenIdentity.Limit.textBytes { return nil }
                 guard isWhole else { continue }
@@ -91,7 +95,7 @@ struct ForwardRules {
         return identity
     }
 
-    /// Without an answer, for those who explain what would happen.
+    /// The identity that `gwnode explain` assumes, because it does not contact the authentication server.
     var unknownIdentity: TokenIdentity {
         TokenIdentity(name: String(decoding: provider, as: UTF8.self), groups: [], lines: "", end: 0)
     }

@@ -2,14 +2,14 @@ import Posix
 import Synchronization
 import TLS
 
-/// Passwords that were right a moment ago, so that not each request waits for the slow hash.
+/// Caches recently verified passwords, so that not every request has to wait for the slow password hash.
 ///
-/// Each is kept as a fast hash with a key of this process, together with what the cluster has of the password: another one, or
-/// none, counts at once. In plain memory of a `PasswordChecker`, so that requests retain nothing.
+/// An entry is a fast hash, keyed per process, of the password together with the consumer's stored hash. Changing or
+/// removing a password therefore takes effect immediately. A `PasswordChecker` owns the memory, so that requests need
+/// no reference counting.
 package struct KnownPasswords: @unchecked Sendable {
     private struct Place {
         var digest = SecretDigest(SecretDigest.InlineWords())
-        /// Until when it is believed.
         var end = Instant.zero
     }
 
@@ -20,7 +20,7 @@ package struct KnownPasswords: @unchecked Sendable {
     private static let groupCount = 1024
     private static let time = Nanoseconds.seconds(60)
 
-    /// Each under a lock of its own.
+    /// The buckets of the cache, each with its own lock.
     private let groups: UnsafeMutablePointer<Mutex<Group>>
     private let key: SecretDigest
 
@@ -38,9 +38,11 @@ package struct KnownPasswords: @unchecked Sendable {
         groups.deallocate()
     }
 
+    /// Returns the cache key for a presented password.
+    ///
     /// - Parameters:
-    ///   - hash: the digest of what the cluster has of the password.
-    ///   - buffer: to write in; it has room for both and the key.
+    ///   - hash: The digest of the consumer's stored password hash.
+    ///   - buffer: Scratch space that is large enough for the process's key, `hash` and `password` together.
     func digest(
         of password: UnsafeRawBufferPointer, for hash: SecretDigest, in buffer: UnsafeMutableRawBufferPointer
     ) -> SecretDigest {
@@ -57,7 +59,7 @@ package struct KnownPasswords: @unchecked Sendable {
 
     package func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
         group(of: digest).pointee.withLock { group in
-            // It can also be at a place whose time is over.
+            // An expired entry can hold the same digest as a live one, so check every match.
             for index in group.places.indices where group.places[index].digest == digest {
                 if group.places[index].end > now { return true }
             }
@@ -65,7 +67,7 @@ package struct KnownPasswords: @unchecked Sendable {
         }
     }
 
-    /// Takes the place of the one that would be forgotten first.
+    /// Caches a verified password, evicting the entry of its bucket that expires first.
     package func insert(_ digest: SecretDigest, at now: Instant) {
         group(of: digest).pointee.withLock { group in
             var oldest = 0

@@ -2,16 +2,16 @@ import CLinux
 import Posix
 import Synchronization
 
-/// Compares passwords on a thread of its own: one takes as long as thousands of requests.
+/// Verifies passwords on a dedicated thread, because one password hash takes as long as thousands of requests.
 final class PasswordChecker: Sendable {
     private enum Event: Sendable {
         case check(PasswordCheck, PausedRequest)
         case stop
     }
 
-    /// Requests that may wait.
+    /// The maximum number of requests that can be queued for the password thread.
     private static let mailboxCapacity = 4096
-    /// Guesses of strangers take no time from requests.
+    /// The password thread runs at low priority, so that password guessing cannot take CPU time from requests.
     private static let nice: Int32 = 10
 
     let known = KnownPasswords()
@@ -22,23 +22,22 @@ final class PasswordChecker: Sendable {
 
     deinit { known.deallocate() }
 
-    /// - Parameter tell: called on the thread, once for each request that has asked.
+    /// - Parameter resume: Called on the password thread with the verdict, once for each submitted request.
     func start(_ tell: @escaping @Sendable (PausedRequest, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(tell) }
         thread.withLock { $0 = started }
     }
 
-    /// False where too many wait already.
+    /// Queues a password for verification. Returns false if too many requests are already waiting.
     func ask(_ check: PasswordCheck, for request: PausedRequest) -> Bool { events.post(.check(check, request)) }
 
-    /// To be called when nobody asks any more.
+    /// Stops and joins the password thread. Call this only after the workers have stopped submitting checks.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
         events.insist(on: .stop)
         thread.join()
     }
 
-    /// The body of the thread.
     private func run(_ tell: (PausedRequest, CredentialVerdict) -> Void) {
         _ = clinux_set_thread_nice(Self.nice)
         var queue = PasswordQueue()
@@ -48,13 +47,14 @@ final class PasswordChecker: Sendable {
             guard let check = queue.next else { continue }
             let isRight = check.isRight
             if isRight { known.insert(check.digest, at: .now()) }
-            // Who has asked for the same meanwhile need not ask again.
+            // Drain the mailbox again, so that requests that presented the same password in the meantime share this
+            // result.
             if !take(into: &queue, tell) { return }
             for request in queue.removeNext() { tell(request, isRight ? .right : .wrong) }
         }
     }
 
-    /// False when this is the end.
+    /// Moves submitted checks from the mailbox into `queue`. Returns false if the thread has been told to stop.
     private func take(into queue: inout PasswordQueue, _ tell: (PausedRequest, CredentialVerdict) -> Void) -> Bool {
         let now = Instant.now()
         for event in events.drain() {

@@ -1,12 +1,12 @@
 import Posix
 import TLS
 
-/// A password that a request shows.
+/// A password that a request has presented and that still has to be verified.
 package struct PasswordCheck: Sendable {
-    /// Two of the same are for the same password of the same consumer.
+    /// Identifies the check: two checks have the same digest if they are for the same consumer and password.
     package var digest: SecretDigest
     package var password: [UInt8]
-    /// Nil for a name that nobody has, and for consumers without a password.
+    /// The consumer's stored password hash, or nil if the consumer is unknown or has no password.
     package var hash: PasswordHash?
     package var client: IPAddress
 
@@ -17,15 +17,17 @@ package struct PasswordCheck: Sendable {
         self.client = client
     }
 
-    /// Takes as long whether or not there is such a consumer.
+    /// Verifies the password. An unknown consumer is checked against a decoy hash, so that timing does not reveal which
+    /// names exist.
     package var isRight: Bool { (hash ?? .decoy).matches(password) && hash != nil }
 }
 
-/// Passwords that wait for the slow hash, each once however many requests show it.
+/// The queue of passwords that are waiting for the slow hash. Requests that present the same credentials share one
+/// entry.
 package struct PasswordQueue: Sendable {
     package enum Limit {
         package static let checks = 64
-        /// Of one host: whoever guesses passwords leaves room for others.
+        /// Limits the queued checks of one client host, so that a password guesser cannot fill the queue.
         package static let checksOfClient = 8
     }
 
@@ -35,7 +37,7 @@ package struct PasswordQueue: Sendable {
 
     package var next: PasswordCheck? { waiting.first?.check }
 
-    /// False where too many wait already.
+    /// Queues a check, or joins an identical one. Returns false if the queue or the client's share of it is full.
     package mutating func add(_ check: PasswordCheck, for request: PausedRequest) -> Bool {
         if let index = waiting.firstIndex(where: { $0.check.digest == check.digest }) {
             waiting[index].requests.append(request)
@@ -49,6 +51,6 @@ package struct PasswordQueue: Sendable {
         return true
     }
 
-    /// Returns the requests that wait for it.
+    /// Removes the first check and returns the requests that are waiting for its result.
     package mutating func removeNext() -> [PausedRequest] { waiting.removeFirst().requests }
 }

@@ -1,15 +1,17 @@
-/// The name and the password that a request shows, RFC 7617.
+/// The user name and password of HTTP Basic authentication (RFC 7617).
 struct ShownPassword {
-    /// In Base64. More than any name and password take.
+    /// The limit for the Base64 text, which exceeds what any valid user name and password need.
     private static let longest = 1024
 
-    /// Where it stands among the fields.
+    /// The index of the `Authorization` field that carries the credentials.
     let field: Int
     let name: UnsafeRawBufferPointer
     let password: UnsafeRawBufferPointer
 
-    /// Nil where there is none.
-    /// - Parameter buffer: where both are written, with `Base64.slack` more than `longest` bytes.
+    /// Returns nil if the request has no well-formed Basic credentials.
+    ///
+    /// - Parameter buffer: Receives the decoded name and password. It must hold `maxEncodedLength` plus `Base64.slack`
+    ///   bytes.
     init?(
         in head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         decodedInto buffer: UnsafeMutableRawBufferPointer

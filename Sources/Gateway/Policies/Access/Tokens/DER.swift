@@ -1,8 +1,8 @@
-/// As much of ASN.1's DER as public keys and signatures need.
+/// A minimal ASN.1 DER encoder, sufficient for public keys and ECDSA signatures.
 enum DER {
     static func sequence(_ parts: [UInt8]...) -> [UInt8] { element(0x30, parts.flatMap { $0 }) }
 
-    /// - Parameter bytes: of a number that is not negative, the highest first.
+    /// - Parameter bytes: The big-endian bytes of a non-negative integer.
     static func integer(_ bytes: some Collection<UInt8>) -> [UInt8] {
         let digits = Array(bytes.drop { $0 == 0 })
         return element(0x02, (digits.first ?? 0x80) & 0x80 == 0 ? digits : [0] + digits)

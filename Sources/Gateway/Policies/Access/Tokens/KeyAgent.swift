@@ -1,17 +1,18 @@
 import Posix
 import Raft
 
-/// Decides which node asks an issuer for its keys, and when.
+/// Decides which node fetches a JWT issuer's key set (JWKS), and when.
 ///
-/// The leader asks for the whole cluster, so that an issuer is asked at most once a second; the others ask the leader. Whoever
-/// gets to ask the issuers waits for a moment: the last one may just have done so.
+/// The leader fetches for the whole cluster, so that an issuer gets at most one request per second; followers request
+/// the keys from the leader. A node that takes over fetching waits briefly first, because its predecessor may have just
+/// fetched.
 ///
-/// Pure: time, notes and answers come in, and what is to be done comes out.
+/// This is a pure state machine: time, peer messages and fetch results go in, and actions come out.
 package struct KeyAgent: Sendable {
     package typealias Source = TokenSettings.Keys
 
     package enum Role: Equatable, Sendable {
-        /// Asks the issuers, from this moment on.
+        /// This node fetches keys from the issuers itself, starting no earlier than `from`.
         case reader(from: Instant)
         case follower(of: NodeID)
     }
@@ -25,35 +26,37 @@ package struct KeyAgent: Sendable {
 
     private struct Course {
         var fetches = KeyFetches()
-        /// When the keys were what the issuer had.
+        /// The last time at which the known keys were confirmed to match the issuer's.
         var readAt: Instant?
         var retryAt = Instant.zero
-        /// The leader was asked, and has to answer by then.
+        /// The deadline for the leader's response, or nil if no request to the leader is pending.
         var answerDeadline: Instant?
-        /// Other nodes do not get the keys.
+        /// Whether the keys cannot be shared between nodes, so that this node fetches them even as a follower.
         var isOwn = false
     }
 
-    /// From one look at the keys to the next while nobody misses any.
+    /// The interval between periodic JWKS fetches while no token names an unknown key.
     static let refreshPause = Nanoseconds.seconds(600)
     private static let retryPause = Nanoseconds.seconds(10)
-    /// From one question to the leader to the next.
+    /// The minimum interval between two requests to the leader for the same key set.
     private static let questionPause = Nanoseconds.milliseconds(100)
-    /// A little more than an issuer may take to answer.
+    /// How long a follower waits for the leader's response: slightly longer than the leader's timeout for the issuer.
     private static let answerPatience = Nanoseconds.seconds(12)
     private static let mostWaiting = 4096
     private static let mostEarly = 256
 
     private var role: Role
     private var courses: [Source: Course] = [:]
-    /// Questions of nodes that know before this one that it leads, or from where keys are.
+    /// Key requests from peers that arrived before this node learned that it is the leader, or before it knew the JWKS
+    /// URL.
     private var early: [(url: String, node: NodeID)] = []
     private var outputs: [Output] = []
 
     package init(_ role: Role = .reader(from: .zero)) { self.role = role }
 
-    /// - Parameter sources: from where the keys of all present issuers are.
-    /// - Returns: the new ones.
+    /// Replaces the set of key sources with those of the currently configured issuers.
+    ///
+    /// - Returns: The sources that were added.
     package mutating func serve(_ sources: Set<Source>) -> [Source] {
         for (source, var course) in courses where !sources.contains(source) {
             tell(course.fetches.end(.failed), source, nil)
@@ -74,7 +77,9 @@ package struct KeyAgent: Sendable {
         hearAgain()
     }
 
-    /// - Parameter request: nil where nobody waits.
+    /// Schedules a fetch of the keys from `source`.
+    ///
+    /// - Parameter request: The request to resume afterwards, or nil if none is waiting.
     package mutating func want(_ source: Source, for request: PausedRequest?) {
         guard let course = courses[source], course.fetches.waiting < Self.mostWaiting else {
             if let request { outputs.append(.tell(request, .unverifiable)) }
@@ -111,8 +116,10 @@ package struct KeyAgent: Sendable {
         for question in questions { received(.want(url: question.url), from: question.node, at: .zero) }
     }
 
-    /// This node has asked the issuer.
-    /// - Parameter keys: the last good ones, if they are for other nodes.
+    /// Records the result of a JWKS fetch by this node and notifies its waiters.
+    ///
+    /// - Parameter keys: The last successfully fetched keys, or nil if there are none that can be shared with other
+    ///   nodes.
     package mutating func noteRead(_ source: Source, isGood: Bool, _ keys: IssuerKeys.Entry?, at now: Instant) {
         end(source, isGood ? .latest : .failed, keys, at: now)
     }
@@ -139,14 +146,14 @@ package struct KeyAgent: Sendable {
         }
     }
 
-    /// The cluster has agreed on keys that the issuer had at this moment.
+    /// Records that the replicated state holds keys that were current at `fetchedAt`, and resumes the waiting requests.
     package mutating func noteAgreed(_ source: Source, readAt: Instant) {
         guard courses[source] != nil else { return }
         courses[source]!.readAt = max(courses[source]!.readAt ?? .zero, readAt)
         for request in courses[source]!.fetches.release() { outputs.append(.tell(request, .unknown)) }
     }
 
-    /// When `turn` is due.
+    /// The time at which `turn` must be called next.
     package var nextDeadline: Instant {
         courses.reduce(.distantFuture) { least, one in
             let (source, course) = one
@@ -155,7 +162,7 @@ package struct KeyAgent: Sendable {
         }
     }
 
-    /// Zero where the leader is asked instead.
+    /// The earliest time at which a fetch may start. It is zero unless this node fetches the URL for the whole cluster.
     private func earliestRead(_ source: Source, _ course: Course) -> Instant {
         if case .reader(let from) = role, case .url = source, !course.isOwn { from } else { .zero }
     }
@@ -163,14 +170,17 @@ package struct KeyAgent: Sendable {
     private func refreshDue(_ source: Source, _ course: Course) -> Instant {
         guard course.fetches.isAtRest else { return .distantFuture }
         guard let readAt = course.readAt else { return course.retryAt }
-        // To read a file costs next to nothing, and a key that was taken out of it must not count for long.
+        // Reread key files at the short retry interval: reading is cheap, and a removed key must not stay valid for
+        // long.
         guard case .url = source else { return course.retryAt }
         if case .follower = role, !course.isOwn { return .distantFuture }
         return max(readAt + Self.refreshPause, course.retryAt)
     }
 
-    /// To be called after all that had come, and at `nextDeadline`.
-    /// - Returns: what is to be done, in this order.
+    /// Handles timeouts and starts the fetches that are due. Call this after each batch of events and at
+    /// `nextDeadline`.
+    ///
+    /// - Returns: The actions to perform, in order.
     package mutating func turn(at now: Instant) -> [Output] {
         for (source, var course) in courses {
             if let deadline = course.answerDeadline, deadline <= now { end(source, .failed, nil, at: now) }
@@ -195,7 +205,8 @@ package struct KeyAgent: Sendable {
 }
 
 extension KeyOutcome {
-    /// For requests that have waited. Each checks the keys once more before this counts.
+    /// The verdict for requests that waited for the fetch. Each request checks its token against the keys again before
+    /// the verdict applies.
     fileprivate var verdict: CredentialVerdict {
         switch self {
         case .latest: .wrong

@@ -2,7 +2,7 @@ import Posix
 import Raft
 import Synchronization
 
-/// Gets the keys of issuers, on a thread of its own: by itself, or as a node of a cluster from the one that asks for all.
+/// Obtains the keys of JWT issuers on a dedicated thread, either directly or, in a cluster, through the leader.
 package final class KeyFetcher: Sendable {
     private enum Event: Sendable {
         case serve([TokenIssuer])
@@ -20,36 +20,37 @@ package final class KeyFetcher: Sendable {
 
     private let events: Mailbox<Event>
     private let thread = Mutex<Posix.Thread?>(nil)
-    /// To other nodes; nil where there are none.
+    /// Sends a message to another node. It is nil until this node joins a cluster.
     private let sender = Mutex<(@Sendable (_ note: [UInt8], _ node: NodeID) -> Void)?>(nil)
     private let read = Mutex<[String: IssuerKeys.Entry]>([:])
 
     init() throws(SystemError) { events = try Mailbox(capacity: Self.mailboxCapacity) }
 
-    /// - Parameter tell: called on the thread, once for each request that waits.
+    /// - Parameter resume: Called on the fetcher's thread with the verdict, once for each waiting request.
     func start(_ tell: @escaping @Sendable (PausedRequest, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "token-keys", stackBytes: 512 << 10) { [self] in run(tell) }
         thread.withLock { $0 = started }
     }
 
-    /// Gets the keys of these from now on. To be called before their routing table is published.
+    /// Sets the issuers whose keys are kept up to date. Call this before publishing the routing table that uses them.
     func serve(_ issuers: some Collection<TokenIssuer>) { events.post(.serve(Array(issuers))) }
 
-    /// False where too many wait already.
-    /// - Parameter request: nil where nobody waits.
+    /// Requests a fetch of the issuer's keys. Returns false if the fetcher's mailbox is full.
+    ///
+    /// - Parameter request: The request to resume afterwards, or nil if none is waiting.
     @discardableResult
     func want(_ issuer: TokenIssuer, for request: PausedRequest?) -> Bool { events.post(.want(issuer, request)) }
 
-    /// To be called when nobody asks any more.
+    /// Stops and joins the fetcher's thread. Call this only after the workers have stopped requesting keys.
     func stop() {
         guard let thread = thread.withLock({ $0.take() }) else { return }
         events.insist(on: .stop)
         thread.join()
     }
 
-    // In a cluster.
 
-    /// Asks nobody before this node can know who does that.
+    /// Enables messages to other nodes, and delays the first fetch so that this node can learn which node fetches for
+    /// the cluster.
     package func join(_ send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void) {
         sender.withLock { $0 = send }
         follow(.reader(from: .now() + KeyFetches.pause))
@@ -57,13 +58,12 @@ package final class KeyFetcher: Sendable {
 
     package func follow(_ role: KeyAgent.Role) { events.post(.follow(role)) }
     package func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
-    /// The cluster has agreed on these.
+    /// Installs the issuer keys from the cluster's replicated state.
     package func agree(on keys: IssuerKeys) { events.post(.agree(keys)) }
 
-    /// The keys that this node has read and may share with others, by URL.
+    /// The key sets that this node has fetched and may share with other nodes, by JWKS URL.
     package var lastRead: [String: IssuerKeys.Entry] { read.withLock { $0 } }
 
-    /// The body of the thread.
     private func run(_ tell: (PausedRequest, CredentialVerdict) -> Void) {
         var agent = KeyAgent()
         var shelf = KeyShelf()
@@ -107,7 +107,7 @@ package final class KeyFetcher: Sendable {
         }
     }
 
-    /// Nobody has to be asked for keys that are here.
+    /// Tells the coordinator how old the cached keys of `source` are, so that it does not fetch them needlessly.
     private func noteKnown(_ source: KeyAgent.Source, _ shelf: KeyShelf, _ agent: inout KeyAgent) {
         guard let age = shelf.age(of: source, at: .now()) else { return }
         agent.noteAgreed(source, readAt: .now() - age)

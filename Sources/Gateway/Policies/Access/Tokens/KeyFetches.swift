@@ -1,39 +1,42 @@
 import Posix
 import Raft
 
-/// Who waits for the keys of an issuer.
+/// A local request or another node that is waiting for a JWKS fetch.
 package enum KeyWaiter: Sendable {
     case request(PausedRequest)
-    /// It has requests that wait.
+    /// A follower that has requests of its own waiting for the keys.
     case node(NodeID)
 }
 
-/// When an issuer is asked for its keys, and who waits for them.
+/// Rate-limits the JWKS fetches for one issuer and tracks the requests and nodes that wait for them.
 package struct KeyFetches: Sendable {
-    /// From the beginning of one to the beginning of the next: strangers can name any key.
+    /// The minimum interval between the starts of two fetches. Any unauthenticated client can trigger a fetch by naming
+    /// an unknown key ID.
     package static let pause = Nanoseconds.seconds(1)
 
     private var isUnderWay = false
     private var isWanted = false
     private var next = Instant.zero
-    /// They had come when the present one began, so that it has the keys of their tokens.
+    /// The waiters that arrived before the current fetch started, so that its result must include the keys of their
+    /// tokens.
     private var served: [KeyWaiter] = []
     private var late: [KeyWaiter] = []
 
     package init() {}
 
-    /// When `begin` has something to do.
+    /// The time at which `start` will next start a fetch, or the distant future if none is requested or one is in
+    /// flight.
     package var deadline: Instant { isWanted && !isUnderWay ? next : .distantFuture }
     package var waiting: Int { served.count + late.count }
     package var isAtRest: Bool { !isWanted && !isUnderWay }
 
-    /// - Parameter waiter: nil where nobody waits.
+    /// - Parameter waiter: The request or node to notify of the outcome, or nil for a background refresh.
     package mutating func want(_ waiter: KeyWaiter?) {
         isWanted = true
         if let waiter { late.append(waiter) }
     }
 
-    /// Whether the issuer is to be asked now.
+    /// Marks a fetch as in flight if one is due. Returns true if the caller must now perform it.
     package mutating func begin(at now: Instant, pause: Nanoseconds = Self.pause) -> Bool {
         guard deadline <= now else { return false }
         (isUnderWay, isWanted, next) = (true, false, now + pause)
@@ -41,20 +44,22 @@ package struct KeyFetches: Sendable {
         return true
     }
 
-    /// Whom it was asked by is not the one to ask any more.
+    /// Abandons the fetch in flight and requests a new one at once, for example because the leader has changed.
     package mutating func beginAnew() {
         guard isUnderWay else { return }
         (isUnderWay, isWanted, next) = (false, true, .zero)
         (served, late) = ([], served + late)
     }
 
-    /// Ends the fetch, and returns the outcome for each waiter. Late ones check the new keys, and may ask again.
+    /// Ends the fetch and returns the outcome for each waiter. Waiters that arrived after it started check the new keys
+    /// and may request another fetch.
     package mutating func end(_ outcome: KeyOutcome) -> [(KeyWaiter, KeyOutcome)] {
         defer { (served, late, isUnderWay, isWanted) = ([], [], false, false) }
         return served.map { ($0, outcome) } + late.map { ($0, outcome == .latest ? .earlier : outcome) }
     }
 
-    /// Keys have come by another way: requests look at them, and may ask again.
+    /// Removes and returns the waiting requests, because keys have arrived by replication. The requests check those
+    /// keys and may request another fetch.
     package mutating func release() -> [PausedRequest] {
         let all = served + late
         let nodes = all.filter { if case .node = $0 { true } else { false } }

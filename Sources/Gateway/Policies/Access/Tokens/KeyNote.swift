@@ -1,22 +1,22 @@
 import Posix
 import Raft
 
-/// What came of a question for the keys of an issuer.
+/// The outcome of a request for a JWT issuer's keys.
 package enum KeyOutcome: UInt8, Hashable, Sendable {
-    /// The issuer was asked after the question.
+    /// The fetch started after the request, so the keys are up to date.
     case latest = 1
-    /// It was asked before, so that it can have newer ones.
+    /// The fetch started before the request, so the issuer may have newer keys.
     case earlier = 2
     case failed = 3
-    /// They are not for other nodes: each has to read them itself.
+    /// The keys cannot be shared between nodes, so each node must fetch them itself.
     case secret = 4
 }
 
-/// What nodes tell each other of the keys of issuers, so that one asks for all.
+/// A message between nodes that lets the leader fetch an issuer's JWKS on behalf of the whole cluster.
 package enum KeyNote: Equatable, Sendable {
-    /// The receiver leads, and is to ask the issuer.
+    /// A follower requests that the leader fetch the JWKS at `url`.
     case want(url: String)
-    /// - Parameter keys: the last good ones.
+    /// The leader's response, with the last keys that it fetched successfully and the outcome of this fetch.
     case answer(url: String, IssuerKeys.Entry?, KeyOutcome)
 
     private static let version: UInt8 = 1

@@ -1,31 +1,32 @@
 import Posix
 
-/// The keys that this node knows, by where they are from, and the issuers that get them.
+/// Holds the JWT verification keys that this node knows, by source, and passes updates to the issuers that use them.
 struct KeyShelf {
     private struct Known {
         var keys: TokenKeys
-        /// Nil where they are not for other nodes.
+        /// The keys in the form that is sent to other nodes, or nil if they cannot be shared.
         var published: PublishedKeys?
         var readAt: WallTime
     }
 
     private var issuers: [KeyAgent.Source: [TokenIssuer]] = [:]
     private var known: [KeyAgent.Source: Known] = [:]
-    /// It was said that they can not be had.
+    /// The sources whose failure has been logged, so that each outage is logged only once.
     private var failing: Set<KeyAgent.Source> = []
 
-    /// Of the issuers that do not have their keys from the gateway file.
+    /// The files and URLs from which issuers get their keys. Keys that are inline in the gateway file have no entry.
     var sources: Set<KeyAgent.Source> { Set(issuers.keys) }
 
     mutating func serve(_ present: [TokenIssuer]) {
         issuers = [:]
         for issuer in present { add(issuer) }
         failing.formIntersection(sources)
-        // Keys on which the cluster has agreed can come before their issuers.
+        // Replicated keys can arrive before their issuer is configured, so evict unused entries only when there are
+        // many.
         if known.count > 2 * IssuerKeys.Limit.issuers { known = known.filter { issuers[$0.key] != nil } }
     }
 
-    /// Also one of a former routing table that is still used.
+    /// Registers an issuer for key updates. It may belong to an older routing table that a worker still uses.
     mutating func add(_ issuer: TokenIssuer) {
         let source = issuer.settings.keys
         if case .text = source { return }
@@ -34,7 +35,9 @@ struct KeyShelf {
         if let known = known[source] { issuer.take(known.keys, readAt: known.readAt) }
     }
 
-    /// - Returns: whether it has keys; otherwise the old ones stay.
+    /// Parses and stores the result of a fetch.
+    ///
+    /// - Returns: False if the fetch failed or yielded no usable key. The previous keys then stay in use.
     mutating func take(_ result: Result<[UInt8], TokenKeyFault>, from source: KeyAgent.Source) -> Bool {
         do throws(TokenKeyFault) {
             let keys = try TokenKeys(reading: try result.get())
@@ -51,8 +54,9 @@ struct KeyShelf {
         }
     }
 
-    /// Keys that another node has read.
-    /// - Returns: whether they are news.
+    /// Stores keys that another node has fetched.
+    ///
+    /// - Returns: True if the keys are usable and newer than the cached ones.
     mutating func take(_ entry: IssuerKeys.Entry, from source: KeyAgent.Source) -> Bool {
         if let known = known[source], known.readAt >= entry.at { return false }
         guard let keys = try? TokenKeys(entry.keys) else { return false }

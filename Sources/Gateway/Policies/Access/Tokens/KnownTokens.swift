@@ -1,6 +1,6 @@
 import Posix
 
-/// A token that was verified, and who shows it. It lasts as long as a worker or a request refers to it.
+/// A verified JWT and the consumer that it identifies. It lives as long as a worker's cache or a request refers to it.
 final class VerifiedToken {
     private let memory = PlanMemory(blockSize: 512)
     let text: UnsafeRawBufferPointer
@@ -12,11 +12,11 @@ final class VerifiedToken {
     }
 }
 
-/// Tokens that a worker has verified: they are found by a hash with a key, and then compared whole.
+/// A worker's set-associative cache of verified JWTs. A token is located by a keyed hash and then compared in full.
 struct KnownTokens: ~Copyable {
     struct Finding {
         var token: Unmanaged<VerifiedToken>
-        /// Of the issuer when the token was verified.
+        /// The issuer's epoch at the time when the token was verified.
         var epoch: UInt64
     }
 
@@ -28,13 +28,13 @@ struct KnownTokens: ~Copyable {
     }
 
     private static let count = 4096
-    /// A token can be at so many places.
+    /// The associativity of the cache: the number of entries in which a given token can be stored.
     private static let ways = 4
     private static let mostBytes = 16 << 20
-    /// The end of a signature is as good as random.
+    /// Only this many bytes at the end of a token are hashed, because the signature there is effectively random.
     private static let hashedBytes = 64
 
-    /// None before the first token.
+    /// The entries of the cache, which are allocated when the first token is inserted.
     private var places = UnsafeMutableBufferPointer<Place>(start: nil, count: 0)
     private var bytes = 0
     private let key = UInt64.random(in: 0 ... .max)
@@ -60,7 +60,7 @@ struct KnownTokens: ~Copyable {
         return nil
     }
 
-    /// Takes the place of the one that would be forgotten first.
+    /// Caches a verified token, evicting the entry of its set that expires first.
     mutating func insert(_ token: Unmanaged<VerifiedToken>, epoch: UInt64, until end: Instant) {
         let text = token._withUnsafeGuaranteedRef { $0.text }
         if places.isEmpty {

@@ -1,6 +1,7 @@
 import Posix
 
-/// The public keys of an issuer as nodes tell them to each other. Secrets stay where they were read.
+/// The public keys of a JWT issuer, in the form that nodes exchange and replicate. Symmetric secrets never leave the
+/// node that read them.
 package struct PublishedKeys: Equatable, Sendable {
     package enum Limit {
         package static let keys = TokenKeys.most
@@ -10,11 +11,12 @@ package struct PublishedKeys: Equatable, Sendable {
     }
 
     package struct Key: Equatable, Sendable {
-        /// As tokens name it.
+        /// The key ID (`kid`).
         package var id: String?
-        /// The name of the only one for which it is: a newer program can know more of them.
+        /// The only algorithm (`alg`) that the key may be used with. It is a string because a newer gwnode may support
+        /// more algorithms.
         package var algorithm: String?
-        /// In DER, as certificates have it.
+        /// The key as a DER-encoded SubjectPublicKeyInfo.
         package var publicKey: [UInt8]
 
         package init(id: String?, algorithm: String?, publicKey: [UInt8]) {
@@ -30,7 +32,7 @@ package struct PublishedKeys: Equatable, Sendable {
 
     package init(_ keys: [Key]) { self.keys = keys }
 
-    /// Nil where they are more than fits, or where one is a secret.
+    /// Returns nil if the keys exceed the size limits or include a symmetric secret.
     package init?(_ keys: TokenKeys) {
         var published: [Key] = []
         for key in keys.all {
@@ -46,7 +48,7 @@ package struct PublishedKeys: Equatable, Sendable {
 }
 
 extension TokenKeys {
-    /// Keys for what this program does not know are left out.
+    /// Parses keys from another node, skipping those whose algorithm this version of gwnode does not support.
     package init(_ published: PublishedKeys) throws(TokenKeyFault) {
         var keys: [TokenKey] = []
         for key in published.keys {

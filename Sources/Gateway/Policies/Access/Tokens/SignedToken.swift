@@ -1,17 +1,17 @@
-/// A JSON Web Token as clients send it: RFC 7519, in the compact form of RFC 7515. Nothing of it is believed before a key has
-/// verified it.
+/// A parsed JSON Web Token (RFC 7519) in JWS compact serialization (RFC 7515). Its contents must not be trusted until
+/// the signature has been verified.
 package struct SignedToken: Sendable {
     package static let longest = 16 << 10
 
     package let algorithm: TokenAlgorithm
-    /// Of the key that has signed it.
+    /// The `kid` header parameter, which names the signing key.
     package let keyID: String?
     package let claims: TokenClaims
     let signed: [UInt8]
     let signature: [UInt8]
 
-    /// Nil for anything else, for algorithms that are unknown, `none` among them, and for tokens that want to be read in a way
-    /// that is unknown (RFC 7515 section 4.1.11).
+    /// Returns nil if the token is malformed, uses an unsupported algorithm (including `none`), or has a `crit` header
+    /// parameter (RFC 7515 section 4.1.11).
     package init?(_ text: some Collection<UInt8>) {
         guard text.count <= Self.longest else { return nil }
         let parts = text.split(separator: UInt8(ascii: "."), maxSplits: 3, omittingEmptySubsequences: false)
@@ -35,13 +35,13 @@ package struct SignedToken: Sendable {
     }
 }
 
-/// What a token says, RFC 7519 section 4.
+/// The claims set of a JWT (RFC 7519 section 4).
 package struct TokenClaims: Sendable {
     private let object: JSON5Value
 
     init(_ object: JSON5Value) { self.object = object }
 
-    /// A claim by its name, or by the way to it within others: `realm_access.roles`.
+    /// Returns a claim by name, or a nested claim by a dotted path such as `realm_access.roles`.
     subscript(name: String) -> JSON5Value? {
         if let member = object.member(name) { return member.value }
         var value = object
@@ -52,28 +52,29 @@ package struct TokenClaims: Sendable {
         return value
     }
 
-    /// In seconds since 1970.
+    /// Returns a time claim in seconds since the Unix epoch, or nil if it is missing or not a finite number.
     func seconds(_ name: String) -> Double? {
         if case .number(let number)? = self[name]?.content, number.value.isFinite { number.value } else { nil }
     }
 
-    /// The text of a claim, or the texts in its list.
+    /// Returns the value of a scalar claim, or the elements of an array claim, as strings.
     func texts(_ name: String) -> [String] { self[name]?.claimTexts ?? [] }
 
-    /// The same where a list may be written as one string, with one of `separators` between its elements. The elements of a
-    /// real list stay whole: a member of "former staff" is not in "staff".
+    /// Returns the elements of a claim that is either an array or one string delimited by any of `separators`. Array
+    /// elements are never split: a member of "former staff" is not in "staff".
     func list(_ name: String, separatedBy separators: String) -> [String] {
         if case .array? = self[name]?.content { return texts(name).filter { !$0.isEmpty } }
         return texts(name).flatMap { $0.split { separators.contains($0) }.map(String.init) }
     }
 
-    /// The characters that separate the elements of a claim by convention: only scopes have any (RFC 8693 section 4.2), which
-    /// Microsoft Entra ID calls `scp`.
+    /// Returns the characters that conventionally separate the elements of a claim. Only `scope` has any (RFC 8693
+    /// section 4.2); Microsoft Entra ID calls that claim `scp`.
     static func standardSeparators(of name: String) -> String { name == "scope" || name == "scp" ? " ," : "" }
 }
 
 extension JSON5Value {
-    /// As claims are compared and passed on: a scalar, or those of a list. None for objects and null.
+    /// The value as strings, for comparing and forwarding claims: one for a scalar, one for each scalar in an array,
+    /// and none for an object or null.
     var claimTexts: [String] {
         switch content {
         case .string(let text): [text]

@@ -1,6 +1,7 @@
 import COpenSSL
 
-/// By which tokens are signed, RFC 7518 section 3.1 and RFC 8037 section 3.1. The raw value is the name there and in files.
+/// A JWT signature algorithm (RFC 7518 section 3.1, RFC 8037 section 3.1). The raw value is the `alg` name, which
+/// configuration files use too.
 package enum TokenAlgorithm: String, Hashable, Sendable, CaseIterable {
     case rs256 = "RS256"
     case rs384 = "RS384"
@@ -28,11 +29,11 @@ package enum TokenAlgorithm: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// What it asks of a key.
+    /// The signature scheme of an algorithm, which determines the type of key that it needs.
     enum Scheme {
         case rsa(Hash)
         case rsaPSS(Hash)
-        /// Each half of a signature has so many bytes.
+        /// ECDSA, where `halfBytes` is the length of each of the signature's two integers, R and S.
         case curve(Hash, halfBytes: Int)
         case edwards
         case secret(Hash)
@@ -58,7 +59,7 @@ package enum TokenAlgorithm: String, Hashable, Sendable, CaseIterable {
 }
 
 extension [TokenAlgorithm] {
-    /// Those for which nobody has to share a secret.
+    /// The algorithms that verify with a public key and need no shared secret.
     package static let withPublicKeys = TokenAlgorithm.allCases.filter { algorithm in
         if case .secret = algorithm.scheme { false } else { true }
     }

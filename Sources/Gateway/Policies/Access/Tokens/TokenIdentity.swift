@@ -1,24 +1,25 @@
 import Posix
 
-/// Who shows a token that a key has verified.
+/// The identity of a client, as established by a verified JWT or by a forward-auth server.
 package struct TokenIdentity: Equatable, Sendable {
     package enum Limit {
         package static let textBytes = 256
-        /// As many as Microsoft Entra ID puts into a token.
+        /// The maximum number of groups, which matches the most that Microsoft Entra ID puts into a token.
         package static let groups = 200
         package static let headerBytes = 1024
     }
 
-    /// Behind the name of the auth provider, so that nobody can be called like a consumer of the cluster.
+    /// The client's name, prefixed with the auth provider's name so that it cannot impersonate one of the cluster's own
+    /// consumers.
     package var name: String
     package var groups: [String]
-    /// Lines for backends, made of claims.
+    /// Field lines for backends, built from JWT claims or copied from the forward-auth response.
     package var lines: String
-    /// When the token ends, in seconds since 1970.
+    /// The token's expiration time (`exp`), in seconds since the Unix epoch.
     package var end: Double
 }
 
-/// Why a token is not enough, although its signature may be right.
+/// The reason why a JWT's claims are not acceptable, regardless of whether its signature is valid.
 package enum TokenObjection: Error, Equatable, Sendable, CustomStringConvertible {
     case issuer, audience, expired, notYetValid, noEnd
     case claim(String)
@@ -38,8 +39,9 @@ package enum TokenObjection: Error, Equatable, Sendable, CustomStringConvertible
 }
 
 extension TokenSettings {
-    /// Who shows a token with these claims.
-    /// - Parameter provider: the name of the auth provider.
+    /// Validates a JWT's claims and returns the identity that they describe. The signature is not checked here.
+    ///
+    /// - Parameter provider: The name of the auth provider.
     package func identity(
         of claims: TokenClaims, by provider: String, at time: WallTime
     ) throws(TokenObjection) -> TokenIdentity {
@@ -70,7 +72,8 @@ extension TokenSettings {
             lines: lines.joined(), end: end)
     }
 
-    /// A backend would drop spaces at the ends, and so see another identity.
+    /// Whether `text` can be forwarded unchanged as a header value. A backend would trim leading or trailing spaces and
+    /// see a different identity.
     private static func fitsHeader(_ text: String, _ limit: Int) -> Bool {
         1...limit ~= text.utf8.count && text.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7f }
             && text.utf8.first != 0x20 && text.utf8.last != 0x20

@@ -1,25 +1,26 @@
 import Posix
 import Synchronization
 
-/// An auth provider for tokens, with the keys that are known of it. It outlives routing tables.
+/// A JWT auth provider together with its current verification keys. It outlives individual routing tables.
 package final class TokenIssuer: @unchecked Sendable {
     package enum Verdict: Sendable {
         case valid(TokenIdentity)
         case invalid
-        /// The issuer may have keys that are not known yet.
+        /// No known key verifies the token, but the issuer may have published new keys since the last fetch.
         case unknownKey
     }
 
     private struct State {
         var keys: TokenKeys?
-        /// When the issuer had them.
+        /// The time at which the keys were fetched from the issuer.
         var readAt = WallTime(millisecondsSince1970: 0)
     }
 
     package let name: String
     package let settings: TokenSettings
     private let state = Mutex(State())
-    /// Another number for each issuer, and after keys were taken back: what was believed of tokens is forgotten then.
+    /// A random number that identifies this issuer and changes whenever a key is withdrawn, which invalidates all
+    /// cached verifications.
     let epoch: UnsafeMutablePointer<Atomic<UInt64>>
 
     package init(name: String, _ settings: TokenSettings) {
@@ -37,7 +38,6 @@ package final class TokenIssuer: @unchecked Sendable {
         epoch.deallocate()
     }
 
-    /// Replaces the keys that are known.
     package func take(_ keys: TokenKeys, readAt: WallTime) {
         state.withLock { state in
             if let old = state.keys, !keys.contains(old) {
@@ -47,7 +47,7 @@ package final class TokenIssuer: @unchecked Sendable {
         }
     }
 
-    /// Nil where none count any more.
+    /// Returns the current keys, or nil if there are none or those fetched from a URL have expired.
     private func keys(at time: WallTime) -> TokenKeys? {
         let state = state.withLock { $0 }
         guard case .url = settings.keys else { return state.keys }

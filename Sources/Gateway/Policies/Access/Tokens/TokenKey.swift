@@ -1,15 +1,15 @@
 import COpenSSL
 import TLS
 
-/// Why a text has no key by which tokens could be verified.
+/// The reason why no JWT verification key could be fetched or parsed.
 package struct TokenKeyFault: Error, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }
 }
 
-/// A key by which tokens are verified. Its kind decides for which algorithms it is, whatever a token says: no public key is
-/// ever taken for a secret.
+/// A key that verifies JWT signatures. The key's type, not the token's `alg`, decides which algorithms it supports, so
+/// a public key can never be used as an HMAC secret.
 package final class TokenKey: @unchecked Sendable {
     private enum Material {
         case rsa(OpaquePointer)
@@ -18,18 +18,18 @@ package final class TokenKey: @unchecked Sendable {
         case secret([UInt8])
     }
 
-    /// RFC 7518 sections 3.2 and 3.3.
+    /// The minimum key sizes come from RFC 7518, sections 3.2 (HMAC) and 3.3 (RSA).
     private static let leastSecretBytes = 32
     private static let leastRSABits = 2048
 
-    /// As tokens name it.
+    /// The key ID (`kid`).
     let id: String?
-    /// The only one for which it is, if there is one.
+    /// The only algorithm that the key may be used with, or nil if its JWK has no `alg`.
     let algorithm: TokenAlgorithm?
     private let material: Material
-    /// In DER; nil for a secret.
+    /// The DER-encoded public key, or nil for an HMAC secret.
     let publicKey: [UInt8]?
-    /// Equal for equal keys.
+    /// A digest of the key material, for comparing keys.
     let digest: SecretDigest
 
     private init(_ material: Material, id: String?, algorithm: TokenAlgorithm?, _ bytes: [UInt8]) {
@@ -54,7 +54,7 @@ package final class TokenKey: @unchecked Sendable {
         self.init(.secret(secret), id: id, algorithm: algorithm, secret)
     }
 
-    /// - Parameter key: in DER, as certificates have it (RFC 5280 section 4.1.2.7).
+    /// - Parameter key: A DER-encoded SubjectPublicKeyInfo (RFC 5280 section 4.1.2.7).
     convenience init(publicKey key: [UInt8], id: String?, algorithm: TokenAlgorithm?) throws(TokenKeyFault) {
         let parsed = key.withUnsafeBufferPointer { bytes in
             var start = bytes.baseAddress
@@ -67,11 +67,10 @@ package final class TokenKey: @unchecked Sendable {
             EVP_PKEY_free(parsed)
             throw error
         }
-        // The same key can be written in several ways.
+        // Encode the key again, because the same key can arrive in several encodings.
         self.init(material, id: id, algorithm: algorithm, Self.bytes(of: parsed))
     }
 
-    /// In DER.
     static func bytes(of key: OpaquePointer) -> [UInt8] {
         var bytes: UnsafeMutablePointer<UInt8>?
         let count = i2d_PUBKEY(key, &bytes)
@@ -111,7 +110,7 @@ package final class TokenKey: @unchecked Sendable {
 
     func verifies(_ signature: [UInt8], of text: [UInt8], by algorithm: TokenAlgorithm) -> Bool {
         guard isFor(algorithm) else { return false }
-        // TLS on this thread would take what is noted here for a failure of its own.
+        // Clear OpenSSL's per-thread error queue, or TLS on this thread would mistake these errors for its own.
         defer { ERR_clear_error() }
         switch (material, algorithm.scheme) {
         case (.rsa(let key), .rsa(let hash)): return Self.verify(signature, text, key, hash.method)

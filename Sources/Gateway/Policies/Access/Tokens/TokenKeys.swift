@@ -1,17 +1,17 @@
 import COpenSSL
 
-/// The keys of an issuer.
+/// The parsed keys with which the JWTs of one issuer are verified.
 package struct TokenKeys: Sendable {
     static let most = 64
-    /// So many are tried with a token.
+    /// The maximum number of keys that are tried on one token.
     private static let mostTried = 8
 
     let all: [TokenKey]
 
     init(_ keys: [TokenKey]) { all = keys }
 
-    /// Reads a JWK set (RFC 7517 section 5), one JWK, or public keys in PEM. Keys of other kinds and for other purposes are
-    /// left out; the first reason is told if none is left.
+    /// Parses a JWK Set (RFC 7517 section 5), a single JWK, or PEM public keys. Invalid keys and keys of other types or
+    /// uses are skipped. If no key remains, the first error is thrown.
     package init(reading text: [UInt8]) throws(TokenKeyFault) {
         var (keys, reason): ([TokenKey], TokenKeyFault?) = ([], nil)
         func add(_ make: () throws(TokenKeyFault) -> TokenKey?) {
@@ -39,7 +39,7 @@ package struct TokenKeys: Sendable {
         all = keys
     }
 
-    /// In DER.
+    /// Returns the DER encoding of each public key in a PEM text.
     private static func publicKeys(inPEM text: [UInt8]) -> [[UInt8]] {
         guard let source = BIO_new_mem_buf(text, Int32(text.count)) else { return [] }
         defer {
@@ -54,8 +54,9 @@ package struct TokenKeys: Sendable {
         return keys
     }
 
-    /// Whether one of them has signed a text.
-    /// - Parameter keyID: the name of the key, if that is known. Keys without a name may have signed any text.
+    /// Returns whether one of the keys verifies the signature.
+    ///
+    /// - Parameter keyID: The token's `kid`, if it has one. Keys without an ID are tried for any token.
     package func verify(
         _ signature: [UInt8], of text: [UInt8], by algorithm: TokenAlgorithm, keyID: String?
     ) -> Bool {
@@ -65,14 +66,15 @@ package struct TokenKeys: Sendable {
 
     func hasKey(named id: String) -> Bool { all.contains { $0.id == id } }
 
-    /// Whether all keys of another set are in this one.
+    /// Whether this set includes every key of `other`.
     func contains(_ other: TokenKeys) -> Bool {
         other.all.allSatisfy { key in all.contains { $0.digest == key.digest && $0.id == key.id } }
     }
 }
 
 extension TokenKey {
-    /// A JWK, RFC 7517 section 4; nil when it is for something else than signatures.
+    /// Parses a JWK (RFC 7517 section 4). Returns nil if the key is not for signatures or has an unsupported type or
+    /// algorithm.
     fileprivate static func read(_ key: JSON5Value) throws(TokenKeyFault) -> TokenKey? {
         func text(_ name: String) -> String? {
             if case .string(let text) = key.member(name)?.value.content { text } else { nil }

@@ -3,12 +3,13 @@ import Posix
 import Synchronization
 import TLS
 
-/// A request gets a backend, and a connection to it.
+/// Choosing a backend for a request, and getting a connection to it.
 extension Worker where E: ~Copyable {
     @inline(__always)
     func isServing(_ slot: Slot) -> Bool { slot != .none && upstreams[slot].pointee.state == .serving }
 
-    /// Finds a backend for the client's request and a connection to it.
+    /// Picks a backend for the request and starts an attempt on a pooled or new connection. Queues or fails the request
+    /// if no backend can take it.
     mutating func connect(_ request: UnsafeMutablePointer<Request>) {
         guard let route = request.pointee.route else { return report(.unroutable, request) }
         guard takeRoom(request, route) else { return }
@@ -20,7 +21,8 @@ extension Worker where E: ~Copyable {
                 tried: request.pointee.tried, now: now)
             if choice == nil { choice = standIn(request, route) }
             guard let choice else { return }
-            // The answer then tells it no other backend, and the next request comes home.
+            // The sticky backend was skipped only temporarily. Treat the substitute as sticky, so that the response
+            // sets no new cookie and the next request returns to the original backend.
             if request.pointee.stickyBackend >= 0, request.pointee.stickyBackend != choice,
                 route.pointee.isHome(request.pointee.stickyBackend, now)
             {
@@ -29,12 +31,12 @@ extension Worker where E: ~Copyable {
             let counters = route.pointee.backends[Int(choice)].counters
             let active = counters.pointee.activeRequests.add(1, ordering: .relaxed).newValue
             if active <= route.pointee.roomPerBackend { return attempt(choice, request, route) }
-            // Another worker took the last room.
+            // Another worker has just used up this backend's capacity, so pick again.
             counters.pointee.activeRequests.subtract(1, ordering: .relaxed)
         }
     }
 
-    /// Sends the request to a backend at which it is counted.
+    /// Starts an attempt at the chosen backend, whose `activeRequests` must already include this request.
     @inline(__always)
     private mutating func attempt(
         _ choice: Int32, _ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>
@@ -71,8 +73,10 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Begins to connect to a backend for a request; nil when there are as many connections as there may be.
-    /// - Parameter introduction: how the connection begins; nil: as the request's upstream wants it.
+    /// Starts connecting to a backend on behalf of a request. Returns nil if the worker's connection limit is reached.
+    ///
+    /// - Parameter preamble: Bytes to send before the TLS handshake. If nil, the upstream's PROXY header is sent, if it
+    ///   uses one.
     mutating func dial(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>,
         after introduction: UnsafeRawBufferPointer? = nil
@@ -102,7 +106,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.upstreamConnections.load(ordering: .relaxed) < options.limits.upstreamConnections
     }
 
-    /// Whether a connect failed for want of something on this side.
+    /// Whether a connect errno means that this machine ran out of a resource, so that the backend is not at fault.
     func isOwnShortage(_ code: Int32) -> Bool {
         switch code {
         case EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL: true
@@ -110,7 +114,6 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Ties a connection to the request's exchange.
     private mutating func serve(_ slot: Slot, _ request: UnsafeMutablePointer<Request>, isReused: Bool) {
         let upstream = upstreams[slot]
         upstream.pointee.beginExchange(.serving)
@@ -141,7 +144,9 @@ extension Worker where E: ~Copyable {
         connectFailed(slot, code, engine.serverFault(slot))
     }
 
-    /// - Parameter fault: why the connection could not be secured, if that is the reason.
+    /// Passes a failed connect on to the request, hedge or subrequest that was waiting for the connection.
+    ///
+    /// - Parameter tlsError: The handshake error, if TLS was the cause.
     mutating func connectFailed(_ slot: Slot, _ code: Int32, _ fault: ServerFault?) {
         let upstream = upstreams[slot]
         if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
@@ -158,7 +163,6 @@ extension Worker where E: ~Copyable {
         failAttempt(.connectFailed, request, cost: .none)
     }
 
-    /// No secured connection came about.
     private mutating func tell(
         _ fault: ServerFault, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
     ) {
@@ -174,7 +178,7 @@ extension Worker where E: ~Copyable {
         return .notSecured(.timedOut)
     }
 
-    /// Why a new connection ended without a word of the backend.
+    /// Returns the reason why a new connection ended before any response byte arrived.
     mutating func failureAtEnd(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>)
         -> PassiveFailure
     {
@@ -190,7 +194,6 @@ extension Worker where E: ~Copyable {
 }
 
 extension PassiveFailure {
-    /// Of a connect, by its errno.
     static func connect(_ code: Int32) -> PassiveFailure {
         code == ECONNREFUSED ? .connectRefused : .connectFailed(errno: code)
     }

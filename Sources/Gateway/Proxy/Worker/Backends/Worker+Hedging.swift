@@ -1,9 +1,11 @@
 import Posix
 import Synchronization
 
-/// Requests that a second backend gets too when the first one is slow. `Hedge` decides; what is done about it is here.
+/// Hedged requests: if the primary backend is slow, a second backend gets the request too. `HedgeStateMachine` makes
+/// the decisions, and this extension carries them out.
 extension Worker where E: ~Copyable {
-    /// The present backend has the whole request.
+    /// Starts the hedge delay if the upstream and the request allow hedging. Call this once the primary backend has
+    /// been sent the complete request.
     @inline(__always)
     mutating func armHedge(_ request: UnsafeMutablePointer<Request>) {
         guard let delay = request.pointee.route?.pointee.retry.hedgeDelay, delay > .zero else { return }
@@ -27,7 +29,8 @@ extension Worker where E: ~Copyable {
         _ = carryOut(request.pointee.race.handle(.delayed(mayAsk: choice != nil)), request, choice: choice)
     }
 
-    /// A backend with room for one more attempt, at which that is counted; nil when there is none or the budget is spent.
+    /// Picks another backend for the hedged attempt and reserves capacity there. Returns nil if none is available or
+    /// the retry budget is exhausted.
     private mutating func secondBackend(of request: UnsafeMutablePointer<Request>) -> Int32? {
         guard let route = request.pointee.route, request.pointee.exchange.mayTryAgain,
             isServing(request.pointee.attempt.upstream),
@@ -44,7 +47,8 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    /// Counts the second attempt where the limits count.
+    /// Counts the hedged attempt against the concurrency limits of the backend and the upstream. Returns false if
+    /// either is reached.
     private func enter(
         _ route: UnsafePointer<UpstreamTable>, backend: Int32, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
@@ -70,7 +74,7 @@ extension Worker where E: ~Copyable {
         makeRoom(request, route)
     }
 
-    /// - Returns: whether the second attempt took the place of the first one.
+    /// Performs an action of the hedge state machine. Returns true if the hedged attempt has replaced the primary one.
     private mutating func carryOut(
         _ action: Hedge.Action, _ request: UnsafeMutablePointer<Request>, choice: Int32? = nil
     ) -> Bool {
@@ -113,7 +117,7 @@ extension Worker where E: ~Copyable {
         _ = carryOut(request.pointee.race.handle(.secondFailed), request)
     }
 
-    // What the second attempt comes to.
+    // MARK: - Events of the hedged attempt
 
     mutating func secondConnected(_ upstreamSlot: Slot) {
         let request = requests[upstreams[upstreamSlot].pointee.request]
@@ -130,7 +134,7 @@ extension Worker where E: ~Copyable {
         upstream.pointee.sentBytes += UInt64(request.pointee.kept.count)
         switch engine.send(slot, request.pointee.kept.bytes) {
         case .done, .pending: break
-        // The receive brings the loss.
+        // The pending receive will report the broken connection.
         case .failed: upstream.pointee.isSendBroken = true
         }
         if let route = request.pointee.route {
@@ -138,7 +142,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// It was lost, or could not be reached; `failure` is nil where that is not the backend's fault.
+    /// Handles a hedged attempt that could not connect or lost its connection. `failure` is nil if the backend is not
+    /// at fault.
     mutating func secondFailed(_ upstreamSlot: Slot, _ failure: PassiveFailure?) {
         let request = requests[upstreams[upstreamSlot].pointee.request]
         if let failure { noteSecondFailure(failure, request) }
@@ -151,7 +156,8 @@ extension Worker where E: ~Copyable {
         request.pointee.tried.insert(second.backendIndex)
     }
 
-    /// - Returns: whether the connection now serves the request, and the bytes are to be taken for its answer.
+    /// Handles the first response bytes of the hedged attempt. Returns true if it has won, in which case the caller
+    /// processes `bytes` as the request's response.
     mutating func secondReceived(_ upstreamSlot: Slot, _ bytes: UnsafeRawBufferPointer) -> Bool {
         let request = requests[upstreams[upstreamSlot].pointee.request]
         let failure = failure(in: bytes, request)
@@ -159,7 +165,8 @@ extension Worker where E: ~Copyable {
         return carryOut(request.pointee.race.handle(.secondAnswered(isFailure: failure != nil)), request)
     }
 
-    /// What speaks against a beginning of an answer, if that can be seen yet.
+    /// Returns the failure that the start of a response shows, or nil if the response is acceptable or its head is
+    /// incomplete.
     private func failure(
         in bytes: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> PassiveFailure? {
@@ -176,9 +183,10 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    // What the first attempt comes to.
+    // MARK: - Events of the primary attempt
 
-    /// The first attempt failed. True when the second one goes on in its place, and nothing more is to be done.
+    /// Handles a failure of the primary attempt. Returns true if the hedged attempt has taken over, so that the caller
+    /// need not retry.
     mutating func secondStandsIn(_ request: UnsafeMutablePointer<Request>) -> Bool {
         if request.pointee.race.phase == .unused { return false }
         let failed = request.pointee.attempt.backendIndex
@@ -187,14 +195,14 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// The first attempt brings the answer.
+    /// Cancels the hedged attempt, if there is one, because the primary attempt has started to respond.
     @inline(__always)
     mutating func firstAnswered(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.second.upstream == .none { return }
         _ = carryOut(request.pointee.race.handle(.firstAnswered), request)
     }
 
-    /// The request has no use for any backend.
+    /// Cancels any pending or running hedge, because the request no longer needs a backend.
     @inline(__always)
     mutating func endRace(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.race.phase == .unused { return }
@@ -211,7 +219,7 @@ extension Worker where E: ~Copyable {
 
     private mutating func replaceFirst(_ request: UnsafeMutablePointer<Request>) {
         guard let route = request.pointee.route else { return }
-        // It took at least as long as that.
+        // The primary backend lost the race, so its latency is at least the time that has elapsed.
         if route.pointee.algorithm == .peakEWMA {
             observeLatency(request.pointee.backend, since: request.pointee.attempt.startedAt)
         }

@@ -1,14 +1,17 @@
 import Posix
 
-/// Connections to backends between two exchanges: which are kept, for how long, and which one is used again.
+/// Pooling and reuse of idle backend connections.
 ///
-/// What a backend says beyond the end of a response would answer somebody else's request. So a connection is used again only
-/// when nothing has come on it since, and a backend that was caught at it gets one request a connection for a while.
+/// Data that a backend sends beyond the end of a response would be taken for the response to another client's request.
+/// A connection is therefore reused only if nothing has arrived on it since, and a backend that sends excess data gets
+/// one request per connection for a while.
 extension Worker where E: ~Copyable {
-    /// A backend that speaks so long after a response says that it closes the connection (408), and is not to blame.
+    /// Data that arrives within this time after a response counts as excess data. Later data is the backend announcing
+    /// an idle close (408), which is not a fault.
     private static var surplusTime: Nanoseconds { .seconds(3) }
 
-    /// A connection to the backend that can take a request now; nil when there is none.
+    /// Returns an idle connection to the backend or a new stream on an open HTTP/2 connection, or nil if neither is
+    /// available.
     mutating func takeIdle(_ backend: BackendSlot, for request: UnsafeMutablePointer<Request>) -> Slot? {
         if speaksHTTP2(backend, to: request) { return openStream(to: backend) }
         guard let slot = pool.take(backend, from: upstreams, at: now) else { return nil }
@@ -16,14 +19,15 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// Something had come on the connection before it was used again, so the request was not sent.
+    /// Handles a pooled connection on which unsolicited input arrived before reuse. The request was not sent, so it is
+    /// retried on a new connection.
     mutating func notResumed(_ slot: Slot) {
         let upstream = upstreams[slot]
         switch upstream.pointee.state {
         case .serving:
             let request = requests[upstream.pointee.request]
             request.pointee.attempt.upstream = .none
-            // What has come says more, and closes it.
+            // Read the input before closing the connection, to find out whether it is excess data or just an EOF.
             rest(slot, upstream)
             upstream.pointee.keepAlive = .zero
             if secondStandsIn(request) { return }
@@ -37,15 +41,15 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Keeps a connection whose exchange has come to its end. After a response that has no body whatever its head says, many
-    /// backends send one nevertheless: such a connection rests before it can be used again.
+    /// Retains a connection for reuse after its exchange has ended. Many backends wrongly send a body with a response
+    /// that must not have one, so after such a response the connection is quarantined first.
     mutating func keepIdle(_ slot: Slot, for keepAlive: Nanoseconds) {
         let upstream = upstreams[slot]
         upstream.pointee.request = .none
         upstream.pointee.idleSince = now
         upstream.pointee.keepAlive = min(keepAlive, upstream.pointee.announcedKeepAlive)
         if upstream.pointee.isBodiless, !isDraining { return rest(slot, upstream) }
-        // Brings the end of the connection, or bytes that nobody asked for; either closes it.
+        // This receive detects an EOF or unsolicited data, either of which closes the connection.
         if putIdle(slot, upstream) { engine.receive(slot, limit: Scratch.headCapacity) }
     }
 
@@ -56,7 +60,7 @@ extension Worker where E: ~Copyable {
         engine.receive(slot, limit: Scratch.headCapacity)
     }
 
-    /// False when it was closed instead.
+    /// Adds the connection to the idle pool. If it cannot be pooled, closes it and returns false.
     @discardableResult
     mutating func putIdle(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) -> Bool {
         guard !isDraining, upstream.pointee.keepAlive > .zero, pool.put(slot, into: upstreams, at: now) else {
@@ -68,13 +72,13 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Closes a connection that nobody uses.
     mutating func closeIdle(_ slot: Slot) {
         if upstreams[slot].pointee.state == .idle { pool.remove(slot, from: upstreams) }
         closeUpstream(slot)
     }
 
-    /// Bytes that nobody asked for. Those that come in the time for which a connection rests are expected.
+    /// Closes an idle connection on which unsolicited data arrived. The backend is not penalized for data during the
+    /// quarantine after a bodiless response.
     mutating func receivedWhileIdle(_ slot: Slot) {
         let upstream = upstreams[slot]
         let isExpected = upstream.pointee.state == .resting && upstream.pointee.isBodiless
@@ -82,8 +86,8 @@ extension Worker where E: ~Copyable {
         closeIdle(slot)
     }
 
-    /// What does not even begin like a response can be the rest of an answer to somebody else, if the connection had one
-    /// before. Then the request goes to a new connection.
+    /// Handles a response head that cannot be parsed. On a reused connection, an invalid status line may be left over
+    /// from the previous response, so the request is retried on a new connection.
     mutating func refuseResponse(
         _ fault: HTTPFault, _ upstream: UnsafeMutablePointer<UpstreamConnection>,
         _ request: UnsafeMutablePointer<Request>
@@ -99,7 +103,7 @@ extension Worker where E: ~Copyable {
         report(.tryAgain(.backendFaulty(fault)), request)
     }
 
-    /// The backend has sent more than a response.
+    /// Disables connection reuse for a backend that sent data beyond the end of a response, and logs a warning.
     @inline(never)
     mutating func noteSurplus(_ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         guard pool.distrust(upstream, at: now) else { return }

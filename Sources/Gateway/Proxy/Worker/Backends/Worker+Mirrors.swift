@@ -1,13 +1,14 @@
 import Posix
 
-/// Copies of requests for an upstream whose answers nobody waits for. What becomes of a copy changes nothing for its request, nor
-/// for the health of a backend.
+/// Request mirroring: sends a copy of a request to another upstream and discards the response. A mirror's outcome
+/// affects neither the original request nor any backend's health.
 extension Worker where E: ~Copyable {
-    /// Under way at a time. Beyond that requests are not copied, so that a slow mirror takes neither memory nor connections
-    /// from them.
+    /// The maximum number of mirror subrequests in flight per worker. Beyond that, requests are not mirrored, so that a
+    /// slow mirror cannot take memory or connections from real traffic.
     private static var maximumMirrors: Int { 64 }
 
-    /// Copies the client's request once all of it is there. One that is longer than what is kept of requests is not copied.
+    /// Mirrors the request if it has been received completely. A request that is too large for the replay buffer is not
+    /// mirrored.
     @inline(never)
     mutating func mirror(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.isBodyRead else { return }
@@ -31,7 +32,8 @@ extension Worker where E: ~Copyable {
         upstreams[upstream].pointee.longHead = keptRequests.hold(copyOf: copy)
     }
 
-    /// The request with a field that tells it from others. Nil if there is no room for that.
+    /// Returns a copy of the request with `X-Mirrored-By` and `Connection: close` added, or nil if it does not fit into
+    /// `headBuffer`.
     private func copy(of request: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
         var end = 0
         while end + 4 <= request.count, request.loadUnaligned(fromByteOffset: end, as: UInt32.self) != 0x0a0d_0a0d {
@@ -49,7 +51,7 @@ extension Worker where E: ~Copyable {
         let upstream = upstreams[slot]
         setTimer(.responseHead, upstream: slot, UpstreamTimeouts.standard.response)
         engine.receive(slot, limit: Scratch.headCapacity)
-        // What the kernel does not take at once is the engine's.
+        // The engine buffers whatever the kernel does not accept at once, so the request can be released afterwards.
         _ = engine.send(slot, upstream.pointee.longHead.bytes)
         keptRequests.giveBack(&upstream.pointee.longHead)
     }

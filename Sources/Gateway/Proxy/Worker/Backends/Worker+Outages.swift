@@ -1,14 +1,15 @@
 import Posix
 
-/// Upstreams none of whose backends can be reached. `Outage` decides who tries, waits and fails; what is done about it is
-/// here. Requests that go well never come by.
+/// Handling of upstreams with no reachable backend. `OutageProber` decides which requests probe, wait or fail, and this
+/// extension carries that out. Healthy traffic never runs this code.
 extension Worker where E: ~Copyable {
-    /// The backend that is left for a request when none takes it in its turn; nil when it waits now, or was answered.
+    /// Returns a last-resort backend when the load balancer finds none. Returns nil if the request has been queued,
+    /// delayed or failed instead.
     @inline(never)
     mutating func standIn(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) -> Int32? {
         switch route.pointee.remainder(from: random.next(), tried: request.pointee.tried) {
         case .suspected(let backend):
-            // While those who waited are let go one after the other, all others stand behind them.
+            // While the queue is draining, new requests must line up behind the queued ones.
             if request.pointee.wait.isCalled || route.pointee.gate.pointee.waiting == 0 { return backend }
             waitForBackend(request, route)
         case .full: waitForRoom(request, route)
@@ -19,12 +20,13 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    /// Nobody gets through to any backend: the request tries one, waits, or fails.
+    /// Handles a request during an outage. Returns the backend that it should probe, or nil if it has been queued or
+    /// failed.
     private mutating func probe(
         _ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>,
         since began: Instant
     ) -> Int32? {
-        // One try is one go at all backends, or at many.
+        // A single probe tries all backends in turn, up to a limit.
         if request.pointee.wait.isTrying, request.pointee.tried.count < TriedBackends.capacity / 2,
             let next = route.pointee.unreachable(from: random.next(), tried: request.pointee.tried)
         {
@@ -44,7 +46,7 @@ extension Worker where E: ~Copyable {
                 request.pointee.wait.isCalled = true
                 return backend
             }
-            // There is none yet, or as many try as may.
+            // The upstream has no backend yet, or none is left to probe.
             if now - began < Outage.beginning {
                 waitForBackend(request, route)
             } else {
@@ -56,8 +58,9 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    /// The time of one that nobody has seen counts from its attempt, so that a backend which takes long to refuse does not
-    /// add to it.
+    /// Sets the deadline until which the request waits for a reachable backend, unless it has one. If no backend has
+    /// seen the request, the wait counts from the start of its attempt, so that a slow connect failure does not extend
+    /// it.
     func beginWaitForBackend(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) {
         if request.pointee.wait.isForBackend { return }
         request.pointee.wait.isForBackend = true
@@ -80,14 +83,13 @@ extension Worker where E: ~Copyable {
         return route.pointee.gate.pointee.withOutage { $0.isOver(end, of: wait, at: now) }
     }
 
-    /// Calls those who may try now.
     func lookForBackend(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) {
         let now = now
         let count = route.pointee.gate.pointee.withOutage { $0.look(at: now) }
         for _ in 0..<count { callNext(request) }
     }
 
-    // What comes of tries.
+    // MARK: - Probe results
 
     func noteUnreachable(_ backend: UnsafePointer<BackendSlot>, _ route: UnsafePointer<UpstreamTable>) {
         let now = now
@@ -99,7 +101,7 @@ extension Worker where E: ~Copyable {
         request.pointee.route?.pointee.gate.pointee.withOutage { $0.connected() }
     }
 
-    /// A request was answered that others waited for.
+    /// Handles a response to an outage probe: marks the backend as reachable and wakes queued requests.
     @inline(never)
     mutating func noteAnswer(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.wait.isTrying, let route = request.pointee.route,
@@ -109,14 +111,14 @@ extension Worker where E: ~Copyable {
         backend.pointee.counters.pointee.noteReached(since: request.pointee.attempt.startedAt)
         noteConnected(request)
         for _ in 0..<Outage.calledByAnswer { callNext(request) }
-        // Until nobody waits any more, the backend is passed over, so that others stand behind those who do.
+        // The backend stays avoided until the queue is empty, so that new requests line up behind the queued ones.
         if route.pointee.gate.pointee.waiting == 0 { backend.pointee.counters.pointee.readmit() }
     }
 
-    // Tables.
+    // MARK: - Routing tables
 
-    /// Moves a request that has waited to the table in force: backends may have gone, or come. False when its upstream has
-    /// gone.
+    /// Moves a request that was queued to the current routing table, because backends may have been added or removed
+    /// meanwhile. Returns false if its upstream no longer exists.
     mutating func adoptPresentTable(_ request: UnsafeMutablePointer<Request>) -> Bool {
         let present = tables.current
         guard let former = request.pointee.table, former != present, let route = request.pointee.route
@@ -136,7 +138,7 @@ extension Worker where E: ~Copyable {
         request.pointee.target = target
         present.pointee.users += 1
         if request.pointee.planTable == nil {
-            // What its route does goes on as it began.
+            // The request continues with its original route plan, so the table that owns the plan must stay alive.
             request.pointee.planTable = former
         } else if tables.end(former) {
             reportOldestTable()

@@ -1,9 +1,11 @@
 import Posix
 
-/// Requests on their way to a backend: their bodies, as far as they are there and the backend takes them.
+/// Forwarding requests to backends. Bodies are streamed as fast as the client sends them and the backend accepts them.
 extension Worker where E: ~Copyable {
-    /// Takes body bytes that came before a backend is connected, if they can be kept; otherwise they wait.
-    /// - Returns: what is to be done instead of `actions`, if the bytes change that.
+    /// Appends body bytes that arrive before a backend is connected to the replay buffer. If they do not fit, they stay
+    /// in the engine.
+    ///
+    /// - Returns: `actions`, extended if the body is now complete or replaced if it is invalid.
     mutating func takeEarlyBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer, _ actions: ExchangeActions
     ) -> ExchangeActions {
@@ -30,7 +32,8 @@ extension Worker where E: ~Copyable {
             return
         }
         guard canSendBody(to: request.pointee.attempt.upstream) else {
-            // Asked for before the backend before this one failed.
+            // This receive was started for a previous backend, which has failed since. Put the bytes back until the new
+            // one is ready.
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return
         }
@@ -58,20 +61,21 @@ extension Worker where E: ~Copyable {
         if actions.contains(.forwardRequestBody) && !part.isEmpty { send(part, toUpstreamOf: request) }
         if request.pointee.isCall { heardCaller(request) }
         perform(actions, request)
-        // These bytes come again.
+        // The partial trailer section was put back and will be counted when it is received again.
         request.pointee.bodyBytesSinceCheck -= cutTrailer
         continueRequest(request, needsMore: cutTrailer > 0)
     }
 
-    /// Decodes body bytes and frames them for the backend, in place. What lies behind the body waits for the next
-    /// request.
-    /// - Returns: what goes on, and how many bytes there are of a trailer section that is not whole yet.
+    /// Decodes request body bytes and frames them for the backend, in place. Bytes after the body are put back for the
+    /// next request.
+    ///
+    /// - Returns: The bytes to forward, and the length of an incomplete trailer section that was put back.
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
     ) throws(HTTPFault) -> (UnsafeRawBufferPointer, cutTrailer: Int) {
         var progress = try request.pointee.body.decode(bytes)
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
-            // What the route keeps clients from saying in the head, they can not say behind the body either.
+            // Fields that the route strips from the head must not be smuggled in as trailers.
             if let access = plan.pointee.access {
                 progress.trailer = access.pointee.statements.drop(fromTrailer: progress.trailer, of: bytes)
             }
@@ -92,7 +96,7 @@ extension Worker where E: ~Copyable {
         )
     }
 
-    /// That the route takes; without one, that all do.
+    /// The request body limit of the request's route, or the global limit if it has no route.
     @inline(__always)
     func longestBody(_ request: UnsafeMutablePointer<Request>) -> UInt64 {
         request.pointee.plan?.pointee.bodyBytes ?? tables.current.pointee.clients.bodyBytes
@@ -108,7 +112,7 @@ extension Worker where E: ~Copyable {
         keptRequests.append(part, to: &request.pointee.kept)
     }
 
-    /// Goes on receiving the request's body once the backend has taken what came before.
+    /// Receives more of the request body, provided that the backend has accepted everything sent so far.
     mutating func continueRequest(_ request: UnsafeMutablePointer<Request>, needsMore: Bool = false) {
         let slot = request.pointee.client
         guard !request.pointee.isBodyRead, !clients[slot].pointee.session.clientEnded,
@@ -121,20 +125,23 @@ extension Worker where E: ~Copyable {
         if request.pointee.timer != .requestBody, !request.pointee.awaitsContinue { awaitBody(request) }
     }
 
-    /// From now on the client's time runs and no longer the backend's.
+    /// Ends the wait for 100 Continue. From now on the client's body timeout applies instead of the backend's response
+    /// timeout.
     mutating func bodyIsDue(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.awaitsContinue else { return }
         request.pointee.isBodyDue = true
         awaitResponse(request.pointee.attempt.upstream, upstreams[request.pointee.attempt.upstream], request)
     }
 
-    /// Gives the client its time to send a part of the body. In a call it may be silent for as long as the backend speaks.
+    /// Arms the timeout for the next part of the request body. In a gRPC call, the client may stay silent as long as
+    /// the backend is sending.
     mutating func awaitBody(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.bodyBytesSinceCheck = 0
         setTimer(.requestBody, request, silence(in: request) ?? clientTimeouts.requestBody)
     }
 
-    /// The backend may be silent, too, for as long as the client speaks.
+    /// Restarts the backend's idle timer when a gRPC client sends data, because the backend may stay silent as long as
+    /// the client is sending.
     private mutating func heardCaller(_ request: UnsafeMutablePointer<Request>) {
         let slot = request.pointee.attempt.upstream
         guard isServing(slot), upstreams[slot].pointee.timer == .responseBody, let limit = silence(in: request) else {
@@ -143,7 +150,7 @@ extension Worker where E: ~Copyable {
         setTimer(.responseBody, upstream: slot, limit)
     }
 
-    /// For which neither side of a call may say anything; nil where the request is none.
+    /// The time for which both sides of a gRPC call may be silent, or nil if the request is not gRPC.
     private func silence(in request: UnsafeMutablePointer<Request>) -> Nanoseconds? {
         request.pointee.isCall ? request.pointee.route?.pointee.timeouts.idle : nil
     }
@@ -152,19 +159,21 @@ extension Worker where E: ~Copyable {
         !upstreams[upstream].pointee.isSendBroken && engine.unsentBytes(upstream) == 0 && !engine.isMute(upstream)
     }
 
-    /// As much as a receive can bring while no more than a held head's worth can belong to the next request.
+    /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
+    /// into the engine's unread buffer.
     private func bodyLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
         guard let remaining = request.pointee.body.remaining else { return Scratch.unreadCapacity }
         return Int(min(remaining, UInt64(Scratch.capacity - Scratch.headCapacity))) + Scratch.headCapacity
     }
 
-    /// Sends the request, from its first byte, as far as it is there.
+    /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
-        // No more than a head and a small body at once: what is left of a long one can then be spliced.
+        // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
         engine.receive(request.pointee.attempt.upstream, limit: Scratch.unreadCapacity)
         send(request.pointee.kept.bytes, toUpstreamOf: request)
         if !request.pointee.isBodyRead {
-            // Of a long body nothing is taken before it is known that the backend gets the head.
+            // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
+            // known to be usable.
             engine.settle(request.pointee.attempt.upstream)
             continueRequest(request)
         }
@@ -183,7 +192,8 @@ extension Worker where E: ~Copyable {
         awaitResponse(slot, upstream, request)
     }
 
-    /// The backend's time runs while it has to read or to answer, not while the client is still sending.
+    /// Arms the response timeout while the backend has to read or respond, and disarms it while the gateway is waiting
+    /// for the client's body.
     mutating func awaitResponse(
         _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ request: UnsafeMutablePointer<Request>
     ) {

@@ -1,6 +1,6 @@
 import Posix
 
-/// What backends send, on its way to a client.
+/// Receiving data from backends and parsing response heads.
 extension Worker where E: ~Copyable {
     mutating func upstreamReceived(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
         let upstream = upstreams[slot]
@@ -25,7 +25,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Takes the interim responses and the final one, as far as they are there.
+    /// Parses and handles the interim response heads and the final response head, as far as they have arrived.
     mutating func readResponseHeads(
         _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
@@ -54,7 +54,8 @@ extension Worker where E: ~Copyable {
                 }
                 var beginning: BodyProgress?
                 if !head.traits.isInterim {
-                    // While nothing was sent to the client, a fault in the body's first bytes is still a 502.
+                    // Decode the first body bytes before anything is sent to the client, so that a framing error can
+                    // still become a 502.
                     upstream.pointee.body = BodyDecoder(head.traits.framing, from: .backend)
                     do throws(HTTPFault) {
                         beginning = try upstream.pointee.body.decode(

@@ -1,10 +1,11 @@
 import Posix
 
-/// What follows from backends that fail: other attempts, and which backends are left alone for a while.
+/// Retries and passive health checking: when a failed request gets another attempt, and when a failing backend is
+/// avoided or ejected.
 extension Worker where E: ~Copyable {
-    // Further attempts.
+    // MARK: - Retries
 
-    /// Tries again: at once, after a pause, or not at all.
+    /// Retries the request immediately or after a backoff, or fails it if its attempts or the retry budget are used up.
     mutating func retry(_ request: UnsafeMutablePointer<Request>) {
         guard let route = request.pointee.route else { return report(.unavailable, request) }
         if request.pointee.attempts > route.pointee.retries {
@@ -18,8 +19,8 @@ extension Worker where E: ~Copyable {
         if pause == .zero { connect(request) } else { setTimer(.backoff, request, pause) }
     }
 
-    /// All attempts are used up, but nobody has seen the request, so that it has cost nobody anything: it goes on for as
-    /// long as it may wait.
+    /// Continues retrying a request that has used all its attempts without reaching any backend. Such attempts put no
+    /// load on backends, so they are limited only by `waitForBackend`.
     private mutating func goOn(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) {
         let wait = route.pointee.retry.waitForBackend
         let isOut = route.pointee.outageBegin != nil
@@ -30,11 +31,13 @@ extension Worker where E: ~Copyable {
         request.pointee.attempts = route.pointee.retries
         if !isOut { return pauseAtSameBackend(request, route) }
         let isOneGo = request.pointee.wait.isTrying && request.pointee.tried.count < TriedBackends.capacity / 2
-        // Connects that fail at once call each other, however many backends there are.
+        // A connect that fails synchronously recurses. Go through a timer to bound the stack, however many backends
+        // there are.
         if isOneGo { connect(request) } else { setTimer(.backoff, request, .zero) }
     }
 
-    /// The request has been to every backend that can be reached. Whatever made it fail there may be over in a moment.
+    /// Delays the next attempt of a request that has already tried every reachable backend, since the cause of its
+    /// failures may be transient.
     mutating func pauseAtSameBackend(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) {
         giveBackRoom(request)
         request.pointee.tried = TriedBackends()
@@ -46,7 +49,8 @@ extension Worker where E: ~Copyable {
         runtime(of: request, route).takeRetry(route.pointee.retry.budget, active: route.pointee.activeRequests, at: now)
     }
 
-    /// Gives the attempt up in favour of another backend, if there is one and the budget has room.
+    /// Abandons the current attempt in favor of a running hedge or another backend. Returns false if there is neither,
+    /// or no retry is allowed.
     private mutating func tryAgain(after failure: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>) -> Bool {
         if secondStandsIn(request) { return true }
         return request.pointee.exchange.mayTryAgain && leaveBackend(.tryAgain(failure), request)
@@ -61,7 +65,10 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Whether a response head is not passed on, because another backend may answer better. Every head passes here.
+    /// Updates the backend's health from a response head, and retries elsewhere if the status calls for that. Every
+    /// response head passes through here.
+    ///
+    /// - Returns: True if the response is discarded in favor of another attempt.
     @inline(__always)
     mutating func isRejected(_ traits: ResponseTraits, _ request: UnsafeMutablePointer<Request>) -> Bool {
         if request.pointee.wait.ticket != 0 { noteAnswer(request) }
@@ -86,7 +93,8 @@ extension Worker where E: ~Copyable {
         return tryAgain(after: .backendRefused(status), request)
     }
 
-    /// The same of a gRPC call, by its status.
+    /// Retries a gRPC call at another backend if the `grpc-status` in its response head is retryable. Returns true if
+    /// the response is discarded.
     @inline(never)
     mutating func isRejected(
         call head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
@@ -102,7 +110,8 @@ extension Worker where E: ~Copyable {
         if !tryAgain(after: .backendFaulty(fault), request) { report(.invalidResponse(fault), request) }
     }
 
-    /// The time of one attempt is over. Without another backend it has the rest of its response timeout.
+    /// Handles the per-try timeout by failing over to another backend. If that is not possible, the attempt gets the
+    /// rest of the response timeout.
     mutating func tryTimeout(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         let request = requests[upstream.pointee.request]
         guard let route = request.pointee.route, let spent = route.pointee.retry.tryTimeout else { return }
@@ -111,7 +120,7 @@ extension Worker where E: ~Copyable {
         setTimer(.responseHead, upstream: slot, route.pointee.timeouts.response - spent)
     }
 
-    // The time of a request in all.
+    // MARK: - Total timeout
 
     mutating func setDeadline(_ request: UnsafeMutablePointer<Request>, after total: Nanoseconds) {
         request.pointee.deadline = now + total
@@ -123,16 +132,18 @@ extension Worker where E: ~Copyable {
         report(.timeout(.total), request)
     }
 
-    // Backends that fail.
+    // MARK: - Passive health checking
 
-    /// Counts a failure of the backend of the request's attempt, and keeps requests from it where that follows.
+    /// Records a failure of the backend in the request's current attempt, and avoids or ejects that backend if
+    /// warranted.
     func noteFailure(_ failure: PassiveFailure, of request: UnsafeMutablePointer<Request>) {
         noteFailure(
             failure, of: request, at: request.pointee.attempt.backendIndex,
             since: request.pointee.attempt.startedAt)
     }
 
-    /// The same of the attempt at a certain backend.
+    /// Records a failure of the backend at `backendIndex` in the request's upstream, and avoids or ejects that backend
+    /// if warranted.
     func noteFailure(
         _ failure: PassiveFailure, of request: UnsafeMutablePointer<Request>, at place: Int32,
         since attemptedAt: Instant
@@ -146,17 +157,17 @@ extension Worker where E: ~Copyable {
         tellFailure(failure, of: request, at: place)
         switch failure {
         case .connectRefused, .connectTimedOut, .connectFailed, .closedBeforeReply, .notSecured:
-            // It can not be reached: it is avoided at once, and until a check reaches it.
+            // The backend is unreachable, so avoid it immediately, until a health check succeeds or the time is up.
             table.runtime(upstream: upstream, backend: place)
                 .avoid(until: now + options.pauses.ejection, because: failure)
-            // One request may have made it close the connection. What accepts connections for a server that is not there
-            // closes them all.
+            // A single close may have been caused by that one request. Repeated closes suggest a port forwarder that
+            // accepts connections for a server that is down.
             if failure != .closedBeforeReply || count > 1 { noteUnreachable(backend, route) }
         case .responseTimedOut: observeLatency(backend, since: attemptedAt)
-        // Failures are often fast; that must not attract requests.
+        // Error responses are often fast. Recording their latency would attract more requests to a failing backend.
         case .invalidResponse, .status: break
         }
-        // The last one that can be reached is never ejected.
+        // Count only reachable backends, so that the last reachable one is never ejected.
         let others = route.pointee.usableCount - (backend.pointee.counters.pointee.isReachable() ? 1 : 0)
         let ejections = table.runtime(upstream: upstream).ejections(
             after: failure, of: backend.pointee.runtimeID, inARow: count, among: max(0, others) + 1,
@@ -174,8 +185,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Says in the event log what clients may get a 502 for. A response is the backend's own word.
-    /// Handshakes that fail have a line of their own.
+    /// Logs a backend failure that may cause a 502, at a limited rate. Error statuses are skipped because they are the
+    /// backend's own responses, and TLS handshake failures are logged elsewhere.
     func tellFailure(_ failure: PassiveFailure, of request: UnsafeMutablePointer<Request>, at place: Int32) {
         guard place >= 0, failure.kind != .status, failure.kind != .notSecured, let route = request.pointee.route,
             let table = request.pointee.table?.pointee.table.takeUnretainedValue()
@@ -188,7 +199,7 @@ extension Worker where E: ~Copyable {
             [.event("backend-failed"), .upstream(upstream), .address("\(backend)"), .reason("\(failure)")])
     }
 
-    /// How long the backend took to answer, or not to.
+    /// Feeds the time until the backend responded or timed out into its peak EWMA.
     @inline(never)
     func observeLatency(_ backend: UnsafePointer<BackendSlot>?, since attemptedAt: Instant) {
         backend?.pointee.counters.pointee.observe(now - attemptedAt, at: now)

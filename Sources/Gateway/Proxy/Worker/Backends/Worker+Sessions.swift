@@ -2,13 +2,14 @@ import Glibc
 import Posix
 import TLS
 
-/// Backends that speak HTTP/2. A few connections carry all requests to one of them; here is what holds these together. To the rest
-/// of the worker the stream of a request is a connection of its own.
+/// HTTP/2 to backends: manages the few shared connections that carry all requests to a backend. The rest of the worker
+/// treats each request's stream as a connection of its own.
 extension Worker where E: ~Copyable {
-    /// For which a connection with requests under way may be silent before it is asked whether it is still there.
+    /// How long an HTTP/2 connection with open streams may be silent before it is checked with a PING.
     private static var longestSilence: Nanoseconds { .seconds(10) }
 
-    /// Whether a request goes to the backend over HTTP/2, as far as that is known. A change of protocols needs HTTP/1.1.
+    /// Whether the request is expected to reach the backend over HTTP/2. If the version is negotiated, a protocol
+    /// upgrade uses HTTP/1.1.
     @inline(__always)
     func speaksHTTP2(_ backend: BackendSlot, to request: UnsafeMutablePointer<Request>) -> Bool {
         switch backend.version {
@@ -20,10 +21,11 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    // Streams.
+    // MARK: - Streams
 
-    /// A stream on a connection that has room; nil when there is none.
-    /// - Parameter isTold: the engine says `connected`.
+    /// Opens a stream on an established connection to the backend. Returns nil if no connection has capacity.
+    ///
+    /// - Parameter reportsConnected: Whether the engine reports a `connected` completion for the stream.
     mutating func openStream(to backend: BackendSlot, isTold: Bool = false) -> Slot? {
         var index = 0
         while let connection = streamPool.connection(index, to: backend.runtimeID) {
@@ -52,8 +54,8 @@ extension Worker where E: ~Copyable {
         engine.openStream(slot, on: connection, isTold: isTold)
     }
 
-    /// Begins a stream to a backend, and a connection for it unless one has room or is being made; nil when there are as many
-    /// connections as there may be.
+    /// Opens a stream to a backend, first connecting if no connection has capacity and none is being opened. Returns
+    /// nil if the worker's connection limit is reached.
     mutating func dialStream(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>
     ) throws(SystemError) -> Slot? {
@@ -66,7 +68,7 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// A stream that waits for a connection.
+    /// Creates a stream that is queued until an HTTP/2 connection is ready, and starts connecting if necessary.
     private mutating func awaitSession(
         _ backend: BackendSlot, _ timeout: Nanoseconds, _ keepAlive: Nanoseconds
     ) throws(SystemError) -> Slot? {
@@ -81,7 +83,8 @@ extension Worker where E: ~Copyable {
         return slot
     }
 
-    /// The answer is complete.
+    /// Ends a stream whose response is complete. If the backend has not ended its side yet, it gets a short time to do
+    /// so before the stream is reset.
     mutating func finishStream(_ slot: Slot, _ stream: UnsafeMutablePointer<UpstreamConnection>) {
         if engine.endStream(slot) { return closeUpstream(slot) }
         stream.pointee.state = .resting
@@ -89,7 +92,8 @@ extension Worker where E: ~Copyable {
         setTimer(.rest, upstream: slot, options.pauses.rest)
     }
 
-    /// Of a stream that is over, or that never had a connection.
+    /// Frees the slot of a stream that has closed or never got a connection. The last stream of a connection starts its
+    /// idle timer.
     mutating func leaveSession(_ slot: Slot, _ stream: UnsafeMutablePointer<UpstreamConnection>) {
         let connection = stream.pointee.carrier
         upstreams.remove(slot)
@@ -103,9 +107,9 @@ extension Worker where E: ~Copyable {
         setTimer(.idle, upstream: connection, carrier.pointee.keepAlive)
     }
 
-    // Connections.
+    // MARK: - Connections
 
-    /// Begins a connection for streams; false when there are as many as there may be.
+    /// Starts opening an HTTP/2 connection. Returns false if the worker's connection limit is reached.
     private mutating func dialSession(_ carrier: UpstreamConnection) throws(SystemError) -> Bool {
         guard hasRoomForConnection, let slot = upstreams.insert(carrier) else { return false }
         do throws(SystemError) { try engine.connect(slot, to: carrier.address) } catch {
@@ -122,12 +126,12 @@ extension Worker where E: ~Copyable {
         streamPool.dial(slot, to: carrier.backendID)
         counters.pointee.upstreamConnects.increase()
         counters.pointee.upstreamConnections.change(by: 1)
-        // Those who wait for it have their own time, and learn more.
+        // Time out slightly later than the queued streams, whose own timers report the failure in more detail.
         setTimer(.connect, upstream: slot, carrier.connectTime + .milliseconds(100))
         return true
     }
 
-    /// The backend takes streams, or has chosen HTTP/1.1.
+    /// Handles an established connection: opens the queued streams on it, or falls back if the backend chose HTTP/1.1.
     mutating func sessionConnected(_ slot: Slot) {
         let carrier = upstreams[slot]
         let backend = carrier.pointee.backendID
@@ -141,14 +145,14 @@ extension Worker where E: ~Copyable {
             upstreamConnected(waiting)
         }
         if carrier.pointee.streams == 0 { setTimer(.idle, upstream: slot, carrier.pointee.keepAlive) }
-        // Its backend may have changed meanwhile.
+        // The routing table may have changed while this connection was being opened.
         endForeignSessions()
     }
 
-    /// The connection is full, and others still wait.
+    /// Opens another HTTP/2 connection because `full` has reached its stream limit while streams are still queued.
     private mutating func dialAnother(_ full: UpstreamConnection) {
         if streamPool.dialled(full.backendID) != .none { return }
-        // One that takes no streams at all would be followed by others for ever.
+        // If the backend allows no streams at all, opening further connections would loop forever.
         if full.streams == 0 { return failWaiting(full.backendID, ECONNREFUSED, nil) }
         do throws(SystemError) {
             var next = UpstreamConnection(carrying: full)
@@ -157,7 +161,8 @@ extension Worker where E: ~Copyable {
         } catch { failWaiting(full.backendID, error.code, nil) }
     }
 
-    /// The backend chose HTTP/1.1: those who waited for streams open ordinary connections.
+    /// Handles a backend that chose HTTP/1.1 through ALPN. Queued requests start over on ordinary connections, while
+    /// queued hedges and subrequests fail.
     private mutating func serveHTTP1(_ slot: Slot, _ carrier: UnsafeMutablePointer<UpstreamConnection>) {
         let backend = carrier.pointee.backendID
         streamPool.remove(slot, of: backend)
@@ -179,7 +184,6 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// No connection came about.
     mutating func sessionFailed(_ slot: Slot, _ code: Int32) {
         let (backend, fault) = (upstreams[slot].pointee.backendID, engine.serverFault(slot))
         streamPool.remove(slot, of: backend)
@@ -187,7 +191,8 @@ extension Worker where E: ~Copyable {
         failWaiting(backend, code, fault)
     }
 
-    /// Whoever then waits anew does so for another connection.
+    /// Fails the streams that are queued for the backend now. Streams that retries add during this call wait for a new
+    /// connection.
     private mutating func failWaiting(_ backend: UInt32, _ code: Int32, _ fault: ServerFault?) {
         for _ in 0..<streamPool.waiting(backend) {
             guard let waiting = streamPool.callNext(backend, in: upstreams) else { return }
@@ -195,19 +200,21 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A reset; one of HTTP/1.1 is told by the receive that is under way.
+    /// Handles a TCP reset from a backend. Only HTTP/2 needs this, because on HTTP/1.1 the pending receive reports the
+    /// reset.
     mutating func sessionLost(_ slot: Slot) {
         if upstreams[slot].pointee.state == .carrying { sessionEnded(slot) }
     }
 
-    /// The backend has closed the connection, or nothing can be sent on it. Its streams are told by themselves.
+    /// Handles an HTTP/2 connection that the backend closed or on which a send failed. The engine reports the loss of
+    /// each stream separately.
     mutating func sessionEnded(_ slot: Slot) {
         let carrier = upstreams[slot]
         if streamPool.dialled(carrier.pointee.backendID) == slot { return sessionFailed(slot, ECONNRESET) }
         endSession(slot, carrier)
     }
 
-    /// The connection is of no more use: the backend said farewell, or does not speak HTTP/2.
+    /// Handles an HTTP/2 connection that has become unusable, because the backend sent GOAWAY or does not speak HTTP/2.
     mutating func sessionFinished(_ slot: Slot) {
         let carrier = upstreams[slot]
         if streamPool.dialled(carrier.pointee.backendID) == slot { return sessionFailed(slot, EPROTONOSUPPORT) }
@@ -229,7 +236,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Nothing was heard for a while, although requests are under way.
+    /// Sends a PING on a connection that has open streams but was silent for a whole interval. Closes the connection if
+    /// the previous PING got no response.
     private mutating func sessionSilent(_ slot: Slot, _ carrier: UnsafeMutablePointer<UpstreamConnection>) {
         if !engine.wasHeard(slot) {
             if carrier.pointee.isAsked { return endSession(slot, carrier) }
@@ -240,7 +248,7 @@ extension Worker where E: ~Copyable {
         setTimer(.silence, upstream: slot, Worker.longestSilence)
     }
 
-    /// Connections that lead to no backend of the present table get no more streams.
+    /// Stops using HTTP/2 connections whose backend has left the routing table. Each one closes after its last stream.
     mutating func endForeignSessions() {
         while let slot = streamPool.takeForeign(from: upstreams, unlike: pool) {
             upstreams[slot].pointee.keepAlive = .zero

@@ -2,9 +2,10 @@ import Posix
 import Synchronization
 import TLS
 
-/// Open connections to backends: what the engine tells of them, and how a request lets go of one.
+/// Engine events on open backend connections, and the ways in which a request releases its connection.
 extension Worker where E: ~Copyable {
-    /// The backend closed (`isLost`: reset) the connection, and everything it sent before has been read.
+    /// Handles a backend that closed the connection, or reset it if `isReset` is true. All data that it sent before has
+    /// been read.
     mutating func upstreamEnded(_ slot: Slot, isLost: Bool) {
         let upstream = upstreams[slot]
         switch upstream.pointee.state {
@@ -15,10 +16,11 @@ extension Worker where E: ~Copyable {
         case .carrying: sessionEnded(slot)
         case .serving:
             let request = requests[upstream.pointee.request]
-            // Whoever can cut a connection could otherwise pass a part of a body off as all of it.
+            // Treat a TLS connection that ends without close_notify as reset. Otherwise an attacker who can cut the
+            // connection could pass off a truncated body as complete.
             let isLost = isLost || (upstream.pointee.body.isUntilClose && engine.isCutOff(slot))
             if !isLost, !upstream.pointee.awaitsHead, upstream.pointee.body.lacksOnlyTrailer {
-                // Some servers leave out the line behind the last chunk.
+                // Some servers omit the empty line after the last chunk.
                 return report(.responseEnd(isClean: false), request)
             }
             let delivery = delivery(slot, upstream)
@@ -28,7 +30,8 @@ extension Worker where E: ~Copyable {
             if !upstream.pointee.isReused { noteFailure(failureAtEnd(slot, upstream), of: request) }
             if secondStandsIn(request) { return }
             if upstream.pointee.isReused {
-                // Not the backend's fault: the next attempt may go to it again.
+                // A pooled connection that turns out to be closed is not the backend's fault, so the retry may use the
+                // same backend.
                 if delivery == .possible, !request.pointee.exchange.request.method.isIdempotent {
                     tellFailure(.closedBeforeReply, of: request, at: request.pointee.attempt.backendIndex)
                 }
@@ -44,14 +47,15 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// How far the request got: the kernel knows what was acknowledged.
+    /// Determines whether the backend may have received the request, from the number of bytes that its TCP stack has
+    /// acknowledged.
     private func delivery(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) -> Delivery {
         if upstream.pointee.sentBytes == upstream.pointee.sentBytesBefore { return .unsent }
         return engine.acknowledgedBytes(slot) <= upstream.pointee.wireBytesBefore ? .unacknowledged : .possible
     }
 
-    /// The attempt at the present backend failed through a fault of its own: the next one goes elsewhere if it can, unless
-    /// the client's session is there.
+    /// Fails the current attempt through the backend's fault. The next attempt prefers another backend, unless a sticky
+    /// session ties the client to this one.
     mutating func failAttempt(
         _ event: ExchangeEvent, _ request: UnsafeMutablePointer<Request>, cost: Request.RetryCost
     ) {
@@ -76,7 +80,8 @@ extension Worker where E: ~Copyable {
         continueRequest(request)
     }
 
-    /// The receive that is under way brings the backend's last words and then reports the loss.
+    /// Marks the connection as unable to send. The pending receive still delivers what the backend has sent, and then
+    /// reports the error.
     mutating func upstreamSendFailed(_ slot: Slot) {
         let upstream = upstreams[slot]
         upstream.pointee.isSendBroken = true
@@ -104,7 +109,7 @@ extension Worker where E: ~Copyable {
         closeUpstream(slot)
     }
 
-    /// Ends the client's claim on its backend.
+    /// Detaches the request from its backend, and releases the capacity that the attempt held.
     private mutating func release(_ request: UnsafeMutablePointer<Request>) {
         if let backend = request.pointee.backend {
             backend.pointee.counters.pointee.activeRequests.subtract(1, ordering: .releasing)
@@ -114,7 +119,7 @@ extension Worker where E: ~Copyable {
         giveBackRoom(request)
     }
 
-    /// Keeps what the backend gave to be resumed, once a connection.
+    /// Saves the connection's TLS session for resumption, at most once per connection.
     @inline(__always)
     mutating func keepSession(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         guard upstream.pointee.security != nil, !upstream.pointee.hasGivenSession, !upstream.pointee.isStream,

@@ -1,13 +1,15 @@
 import Posix
 import Synchronization
 
-/// Requests that no backend takes at once: they wait in a line, for room or for a backend that can be reached.
+/// Queueing of requests that no backend can take right now, because the upstream is at its concurrency limit or
+/// unreachable.
 extension Worker where E: ~Copyable {
-    /// Takes room for the request. False if it now waits, or was refused.
+    /// Counts the request against the upstream's concurrency limit. Returns false if it has been queued or rejected
+    /// instead.
     @inline(__always)
     mutating func takeRoom(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) -> Bool {
         if !route.pointee.limits.isSet { return true }
-        // Whoever was called goes first; all others stand behind those who wait.
+        // A request that was woken from the queue goes first. Any other request must line up behind the queued ones.
         if request.pointee.wait.isCalled || route.pointee.gate.pointee.waiting == 0,
             route.pointee.gate.pointee.enter(route.pointee.limits)
         {
@@ -24,14 +26,14 @@ extension Worker where E: ~Copyable {
             request.pointee.wait.end = now + route.pointee.limits.queueTimeout
         }
         guard standInLine(request, route) else { return }
-        // What made room just before could not see that somebody waits.
+        // Check again, because a request that released capacity just before this one was queued did not see it.
         if route.pointee.gate.pointee.hasRoom(route.pointee.limits), route.pointee.hasRoom(request.pointee.tried) {
             callNext(request)
         }
     }
 
-    /// Puts the request into the line, or back to its place there, where the time that it may wait goes on. False if it was
-    /// refused.
+    /// Adds the request to the upstream's queue. A request that was queued before regains its position and keeps its
+    /// deadline. Returns false if the queue is full and the request was rejected.
     mutating func standInLine(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) -> Bool {
         if request.pointee.attempt.hasRoom {
             request.pointee.attempt.hasRoom = false
@@ -61,7 +63,7 @@ extension Worker where E: ~Copyable {
         setTimer(.queue, request, request.pointee.wait.isForBackend ? min(rest, Outage.interval) : rest)
     }
 
-    /// Calls whoever has waited longest for the upstream of this request.
+    /// Wakes the oldest request in the queue of this request's upstream, on whichever worker owns it.
     func callNext(_ request: UnsafeMutablePointer<Request>) {
         guard let table = request.pointee.table, let route = request.pointee.route,
             let waiter = route.pointee.gate.pointee.call()
@@ -75,21 +77,23 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A request of this worker was called, unless it has left meanwhile; then the next one is.
+    /// Resumes a queued request of this worker that has been woken. If the request has ended meanwhile, the wakeup
+    /// passes to the next one.
     mutating func serveWaiting(_ waiter: WaitingLine.Waiter, _ upstream: UpstreamRuntime) {
         let request = requests[waiter.request]
-        // Another request can have its place, and a wait of that number at another upstream.
+        // The slot may now hold another request, which could even have the same ticket at a different upstream.
         guard request.pointee.wait.ticket == waiter.ticket, request.pointee.route?.pointee.gate == upstream.gate else {
             if let next = upstream.gate.pointee.call() { call(next, upstream) }
             return
         }
         request.pointee.wait.isCalled = true
-        // Whoever failed it before may be back.
+        // The backends at which the request failed earlier may have recovered.
         if request.pointee.wait.isForBackend { request.pointee.tried = TriedBackends() }
         if adoptPresentTable(request) { connect(request) } else { report(.unavailable, request) }
     }
 
-    /// It has what it waited for.
+    /// Ends the wait of a request that is starting an attempt. If it was waiting out an outage, the attempt becomes a
+    /// probe.
     @inline(__always)
     mutating func endWait(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.wait.ticket == 0 { return }
@@ -101,7 +105,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// The request ends before it was called, or before it took notice.
+    /// Removes a request from the queue because it ends before it was woken, or before it handled the wakeup.
     @inline(__always)
     mutating func giveUpWaiting(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.wait.ticket == 0 { return }
@@ -115,11 +119,13 @@ extension Worker where E: ~Copyable {
         if !wait.isCalled, wait.ticket != Request.Wait.unplaced {
             request.pointee.route?.pointee.gate.pointee.giveUp(wait.ticket)
         }
-        // Those behind it may wait for room alone, and would not look whether a backend is back.
+        // Wake the next request, because the remaining ones may be waiting only for capacity and would never probe the
+        // backends.
         if wait.isForBackend { callNext(request) }
     }
 
-    /// Sees whether those who wait may go on, and whether this one has waited for as long as it may.
+    /// Handles the timer of a queued request: wakes requests that may probe a backend, and fails this one if its
+    /// deadline has passed.
     mutating func queueTimeout(_ request: UnsafeMutablePointer<Request>) {
         guard let route = request.pointee.route else { return }
         let isForBackend = request.pointee.wait.isForBackend
@@ -132,7 +138,8 @@ extension Worker where E: ~Copyable {
         report(isOut ? .unavailable : .answered(.waitedTooLong), request)
     }
 
-    /// The request has left its backend, or given up.
+    /// Releases the attempt's share of the upstream's concurrency limit, if it holds one, and wakes the next queued
+    /// request.
     @inline(__always)
     mutating func giveBackRoom(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.attempt.hasRoom, let route = request.pointee.route else { return }

@@ -1,8 +1,9 @@
 import Posix
 
-/// Asking the cache. Only requests of routes with one come by.
+/// Cache lookups. Only requests on routes with a cache run this code.
 extension Worker where E: ~Copyable {
-    /// Finds out what becomes of the request: the cache answers, or waits for the answer of the backend, or has no part in it.
+    /// Looks the request up in the cache. The request is then a hit, a miss that fills the cache, a pass, or suspended
+    /// until another request's fill completes.
     @inline(never)
     mutating func askCache(
         _ rules: CacheRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
@@ -25,7 +26,7 @@ extension Worker where E: ~Copyable {
             if rules.isPersonal(fields[index], headers, fields) { isPersonal = true }
             if Self.wantsPart(fields[index], of: bytes) { mayFill = false }
         }
-        // `headers` uses the other buffers.
+        // Build the key in `responseBuffer`, because `headers` uses `headBuffer` and `linesBuffer`.
         let keyBuffer = UnsafeMutableRawBufferPointer(
             rebasing: answerBuffer[OwnResponse.headRoom...].prefix(linesBuffer.count))
         var output = HeadOutput(keyBuffer)
@@ -55,7 +56,7 @@ extension Worker where E: ~Copyable {
         {
             // The subrequest has overwritten the head buffer.
             headers = backendHeaders(head, request, bytes, trustedField, trace)
-            // It waits like all others, or gets the stale answer.
+            // Look up again, so that this request waits for the peer fetch like any other, or gets the stale response.
             reply = options.cache.ask(question, &headers, fields, at: now)
         }
         if case .busy = reply, isPatient {
@@ -86,7 +87,8 @@ extension Worker where E: ~Copyable {
             }
             request.pointee.cacheUse = stale == nil ? .miss : .stale
             counters.pointee.cacheMisses.increase()
-            // The backend is to send all of it, whatever the client has.
+            // Drop the client's conditional fields, because the cache needs the full response whatever the client
+            // already has.
             for index in 0..<head.fieldCount where Self.isCondition(fields[index], of: bytes) {
                 fields.drop(index)
             }
@@ -96,7 +98,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// What a backend answers to that is no use to others.
+    /// Whether the field (Range, If-Match or If-Unmodified-Since) can make the backend's response useless to other
+    /// clients.
     private static func wantsPart(_ field: HeaderField, of source: UnsafeRawBufferPointer) -> Bool {
         switch field.name.count {
         case 5: source.equals(field.name, "range")
@@ -114,7 +117,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// The request has waited for long enough, and goes on by itself.
+    /// Resumes a request that has waited too long for another request's cache fill. It bypasses the cache instead.
     mutating func cacheTimeout(_ request: UnsafeMutablePointer<Request>) {
         let number = request.pointee.wait.pause
         if number == 0 { return }
@@ -122,7 +125,7 @@ extension Worker where E: ~Copyable {
         proceed(PausedRequest(worker: index, request: request.pointee.slot, number: number), .limit(.unknown))
     }
 
-    /// What a backend is told of the stale answer.
+    /// Writes the conditional header fields with which the backend revalidates the stale cached response.
     func writeValidators(_ request: UnsafeMutablePointer<Request>, to output: inout HeadOutput) {
         guard let answer = courses[Int(request.pointee.slot.index)].answer?.takeUnretainedValue() else {
             return
@@ -139,7 +142,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Says on a backend's answer why the cache did not give one (RFC 9211).
+    /// Writes the Cache-Status field (RFC 9211) of a backend's response, which states why the request was forwarded.
     func writeCacheStatus(_ request: UnsafeMutablePointer<Request>, to output: inout HeadOutput) {
         switch request.pointee.cacheUse {
         case .hit: return
@@ -151,12 +154,13 @@ extension Worker where E: ~Copyable {
         output.write(request.pointee.pipe?.pointee.keepsBody == true ? "; stored\r\n" : "\r\n")
     }
 
-    /// The request is over.
+    /// Releases the cache state of a request that has ended, and abandons its cache fill if that is unfinished.
     mutating func endCourse(_ request: UnsafeMutablePointer<Request>) {
         guard request.pointee.cacheUse.hasCourse else { return }
         let failure = request.pointee.exchange.failure
         let isBackends = failure != nil && failure != .clientGone && failure != .clientTooSlow
-        // Those who wait ask one by one when only a client has gone, and all at once when the backend failed.
+        // If only the client went away, the waiting requests take over the fill one at a time. If the backend failed,
+        // they all go to the backend at once.
         endFilling(
             request, pause: isBackends ? .seconds(1) : .zero, isFailure: isBackends && (failure?.status ?? 0) >= 500)
         releaseAnswer(of: request)

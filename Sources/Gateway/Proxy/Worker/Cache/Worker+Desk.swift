@@ -1,12 +1,14 @@
 import Posix
 
-/// Other nodes that ask for what the cache has. They have a worker of their own, so that nothing which clients see counts them.
+/// The peer cache worker, which serves other nodes' fetches from this node's cache. It is a separate worker, so that
+/// these requests affect none of the clients' limits or counters.
 ///
-/// To it they are clients of a trusted proxy, for whom routes do no more than to fetch and to keep: see `RoutePlan.forNodes`.
-/// What it can not keep, it leaves to the node that asks.
+/// It treats other nodes like trusted proxies, and its routes only fetch and cache (see `RoutePlan.forNodes`). It
+/// refuses requests whose response it cannot cache, and the requesting node then goes to the backend itself.
 extension Worker where E: ~Copyable {
-    /// Takes the connection of somebody who claims to be a node.
-    /// - Parameter listener: that whose clients it asks for.
+    /// Adopts a connection from a peer that claims to be a cluster node. The TLS handshake authenticates it.
+    ///
+    /// - Parameter listener: The name hash of the listener for whose clients the peer fetches.
     mutating func takeVisitor(_ descriptor: Int32, listener: UInt64) {
         guard let server = options.desk, !isDraining, let peer = Socket.peerAddress(of: descriptor) else {
             return refuse(descriptor)
@@ -15,14 +17,15 @@ extension Worker where E: ~Copyable {
             return
         }
         clients[slot].pointee.listenerName = listener
-        // Its requests say how their clients came.
+        // The original client's scheme comes from each request's forwarding fields, not from this connection.
         clients[slot].pointee.isSecure = false
         awaitFirstRequest(slot)
-        // It would have the time of a trusted proxy, although it has shown nothing yet.
+        // Shorten the timeout. The peer would otherwise get that of a trusted proxy before it has authenticated.
         setTimer(.keepAlive, slot, options.pauses.visitor)
     }
 
-    /// Whether this node can fetch for the one that asks.
+    /// Whether this node can fetch the response for the requesting node, judging by the `OwnersTask` field of the
+    /// request. Drops that field.
     func suitsNode(_ head: RequestHead, _ bytes: UnsafeRawBufferPointer, in scope: UInt64) -> Bool {
         for index in 0..<head.fieldCount where bytes.equals(fields[index].name, OwnersTask.field) {
             fields.drop(index)
@@ -32,8 +35,10 @@ extension Worker where E: ~Copyable {
         return false
     }
 
-    /// Tells the other node at once whether to wait.
-    /// - Returns: the refusal, if it is not to.
+    /// Notifies the requesting node immediately whether to wait, by sending 102 Processing if the response is being
+    /// fetched.
+    ///
+    /// - Returns: The refusal if the request cannot be cached, and otherwise nil.
     mutating func replyToNode(_ request: UnsafeMutablePointer<Request>) -> ExchangeEvent? {
         switch request.pointee.cacheUse {
         case .hit: return nil
@@ -51,7 +56,7 @@ extension Worker where E: ~Copyable {
         setTimer(.sign, request.pointee.client, options.pauses.silence / 4)
     }
 
-    /// The answer is still to come.
+    /// Sends another 102 Processing to the requesting node if the final response has not started yet.
     mutating func signIsDue(_ client: UnsafeMutablePointer<ClientConnection>) {
         if let request = request(on: client), request.pointee.status == 0 { giveSign(to: request) }
     }

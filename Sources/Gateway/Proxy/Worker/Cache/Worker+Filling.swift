@@ -1,12 +1,15 @@
 import Posix
 
-/// Answers of backends on their way into the cache.
+/// Storing backend responses in the cache while they are forwarded.
 extension Worker where E: ~Copyable {
-    /// For which nobody waits for the answer of another request after one that could not be kept.
+    /// After an uncacheable response, requests for the same key go to the backend without waiting for each other for
+    /// this long.
     static var pauseAfterPass: Nanoseconds { .seconds(10) }
 
-    /// Decides whether an answer is kept, and forgets what a change has made wrong.
-    /// - Parameter head: as the backend sent it.
+    /// Starts storing the response if it is cacheable. For an unsafe method, invalidates the cached responses for the
+    /// URL instead.
+    ///
+    /// - Parameter head: The head as the backend sent it, before any change for compression.
     @inline(never)
     mutating func beginFilling(
         by rules: CacheRules, _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
@@ -19,10 +22,12 @@ extension Worker where E: ~Copyable {
         guard request.pointee.cacheUse == .miss || request.pointee.cacheUse == .stale,
             let filling = courses[Int(request.pointee.slot.index)].filling?.takeUnretainedValue()
         else { return }
-        // All compressors are in use: others get it smaller.
+        // Do not cache a response that is uncompressed only because no compressor was free. Later clients should get
+        // the smaller one.
         let isMakeshift = request.pointee.compression == .varies && request.pointee.coding != nil
         let access = request.pointee.plan?.pointee.access?.pointee
-        // A hit has no backend whose address could be taken out of it.
+        // Do not cache a response whose fields name the backend's address. A cache hit has no backend, so the address
+        // could not be rewritten.
         let namesBackend =
             request.pointee.plan?.pointee.rewrite != nil
             && PathRewrite.namesBackend(
@@ -40,10 +45,9 @@ extension Worker where E: ~Copyable {
         pipe.pointee.keepsBody = true
     }
 
-    /// Since 1970.
     var seconds: Int64 { WallTime.now().millisecondsSince1970 / 1000 }
 
-    /// RFC 9111 section 4.4.
+    /// Invalidates the cached responses for the request's URL if an unsafe request succeeded (RFC 9111 section 4.4).
     private mutating func forgetChanged(
         _ rules: CacheRules, _ status: UInt16, _ request: UnsafeMutablePointer<Request>
     ) {
@@ -55,7 +59,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Keeps a part of the content as the client gets it.
+    /// Appends body data, after any compression, to the request's cache fill. Stores the response once it is complete.
     mutating func keep(
         _ data: UnsafeRawBufferPointer, isComplete: Bool, _ request: UnsafeMutablePointer<Request>
     ) {
@@ -72,7 +76,9 @@ extension Worker where E: ~Copyable {
         endFilling(request, with: answer, pause: .zero)
     }
 
-    /// - Parameter pause: for which others do not wait for such an answer.
+    /// Ends the request's cache fill, stores `response` if there is one, and resumes the requests that waited for it.
+    ///
+    /// - Parameter passDuration: How long later requests for this key skip the cache lock.
     mutating func endFilling(
         _ request: UnsafeMutablePointer<Request>, with answer: StoredAnswer? = nil, pause: Nanoseconds,
         isFailure: Bool = false
@@ -83,7 +89,8 @@ extension Worker where E: ~Copyable {
         tell(options.cache.end(filling, with: answer, pause: pause, isFailure: isFailure, at: now))
     }
 
-    /// What they have waited for is there, or will not come. Whoever is not reached goes on when its patience ends.
+    /// Resumes the requests that waited for a cache fill, whether or not it succeeded. If a worker's mailbox is full,
+    /// the request resumes when its cache lock times out.
     func tell(_ waiters: [PausedRequest]) {
         for waiter in waiters { _ = peers[waiter.worker].mailbox.post(.proceed(waiter, .limit(.unknown))) }
     }

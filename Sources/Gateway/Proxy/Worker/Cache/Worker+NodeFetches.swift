@@ -1,25 +1,27 @@
 import Posix
 import Synchronization
 
-/// Answers that other nodes bring: of what many nodes want, one of them asks the backend. A node asks itself in the same
-/// way for an answer that no client is to wait for.
+/// Peer fetches: on a cache miss, a node fetches the response from the node that owns the key, so that only one node of
+/// the cluster goes to the backend. For a background refresh, a node sends the same kind of subrequest to itself.
 ///
-/// Nobody depends on it. Whatever goes wrong, those who wait go on as if no other node had been asked.
+/// This is only an optimization. After any failure, the waiting requests continue as if no peer had been tried.
 extension Worker where E: ~Copyable {
-    /// Under way at a time. Beyond that this node fetches by itself.
+    /// The maximum number of peer fetches in flight per worker. Beyond that, this node goes to the backend itself.
     private static var mostNodeFetches: Int { 64 }
-    /// For which a node is not asked again that has not kept up.
+    /// How long a peer that was unreachable or too slow is skipped.
     private static var absence: Nanoseconds { .seconds(2) }
-    /// For which this node fetches by itself what another one could not bring.
+    /// How long this node fetches a key from the backend itself after the owning peer could not provide it.
     private static var pauseAfterRefusal: Nanoseconds { .seconds(10) }
-    /// The same after an answer that perhaps not all can use who have waited for it.
+    /// How long this node fetches a key from the backend itself after a peer's response, which may not suit every
+    /// waiting request.
     private static var pauseAfterAnswer: Nanoseconds { .milliseconds(100) }
-    /// For the first sign of a node, while clients get the stale answer.
+    /// The timeout for a peer's first response or heartbeat during a background refresh, while clients get the stale
+    /// response.
     private static var patienceInBackground: Nanoseconds { .seconds(1) }
-    /// For which a connection to another node is kept.
     private static var keepAlive: Nanoseconds { .seconds(60) }
 
-    /// Has another node bring an answer. False if this one has to fetch it.
+    /// Starts fetching a response from `node` for the cache fill. Returns false if this node has to go to the backend
+    /// itself.
     mutating func ask(
         _ node: CacheOwners.Node, for filling: Filling, insteadOf stale: StoredAnswer?, _ rules: CacheRules,
         _ scope: UInt64, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
@@ -46,13 +48,14 @@ extension Worker where E: ~Copyable {
             NodeFetch(filling, by: rules.settings(nil), at: node, insteadOf: stale))
         nodeFetches += 1
         if upstream.pointee.isReused { sendQuestion(question, slot) } else { upstream.pointee.state = .nodeFetch }
-        // To connect, too.
+        // This timeout also covers the connect.
         setTimer(.responseHead, upstream: slot, patience)
         return true
     }
 
-    /// The request as this node would send it to a backend, without what is one client's alone.
-    /// - Returns: the head for the other node, and the head that its backend gets after the changes of the route.
+    /// Writes the request as this node would send it to a backend, but without client-specific fields.
+    ///
+    /// - Returns: The head to send to the peer, and the head that the peer's backend will get after the route's edits.
     private mutating func writeQuestion(
         in scope: UInt64, _ headers: BackendHeaders, _ request: UnsafeMutablePointer<Request>
     ) -> (question: UnsafeRawBufferPointer, forwarded: [UInt8])? {
@@ -61,7 +64,8 @@ extension Worker where E: ~Copyable {
             fields[$0].known == .unknown && Self.isWithheld(fields[$0], of: bytes)
         }
         for index in withheld { fields.drop(index) }
-        // The client's own conditions still count when it gets the answer.
+        // Restore the fields afterwards, because the client's conditional fields still apply to the response that it
+        // gets.
         defer { for index in withheld { fields[index].known = .unknown } }
         var line = HeadOutput(answerBuffer)
         options.cache.task(in: scope).write(to: &line)
@@ -90,19 +94,19 @@ extension Worker where E: ~Copyable {
     private mutating func sendQuestion(_ question: UnsafeRawBufferPointer, _ slot: Slot) {
         upstreams[slot].pointee.beginExchange(.nodeFetch)
         engine.receive(slot, limit: Scratch.headCapacity)
-        // What the kernel does not take at once is the engine's.
+        // The engine buffers whatever the kernel does not accept at once.
         _ = engine.send(slot, question)
     }
 
     mutating func nodeFetchConnected(_ slot: Slot) {
         let upstream = upstreams[slot]
-        // It came too late for its question.
+        // The fetch timed out while connecting, so pool the connection for the next one.
         if upstream.pointee.nodeFetch == nil { return keepIdle(slot, for: Self.keepAlive) }
         sendQuestion(upstream.pointee.longHead.bytes, slot)
         keptRequests.giveBack(&upstream.pointee.longHead)
     }
 
-    // What the other node says.
+    // MARK: - The peer's response
 
     mutating func nodeFetchReceived(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
         let upstream = upstreams[slot]
@@ -138,9 +142,10 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Whether the other node has the answer in its cache, or gets it there. What it says of that is not for clients.
+    /// Whether the peer's Cache-Status field says that it has cached or is caching the response. Drops that field,
+    /// which is not meant for clients.
     private func isKeptThere(_ head: ResponseHead, _ source: UnsafeRawBufferPointer) -> Bool {
-        // Behind what backends and caches in front of them have said.
+        // The peer's field is the last one, after any from the backend or from caches in front of the backend.
         guard
             let index = (0..<head.fieldCount).last(where: { source.equals(fields[$0].name, "cache-status") })
         else { return false }
@@ -151,7 +156,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// How the other node compressed the body. It says so in the last field of that name, which clients do not get.
+    /// Returns how the peer compressed the body, which it states in the last `OwnersTask` field. Drops that field,
+    /// which is not meant for clients.
     private func compressionThere(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, for coding: ContentCoding?
     ) -> CompressionEffect? {
@@ -178,16 +184,15 @@ extension Worker where E: ~Copyable {
         engine.receiveMore(slot)
     }
 
-    // How it ends.
+    // MARK: - Ending a fetch
 
     enum NodeFetchEnd {
-        /// The answer is there, and perhaps more than that.
+        /// The response is complete. `isClean` is false if excess data followed it.
         case done(isClean: Bool)
-        /// The other node has nothing that can be kept.
+        /// The peer has no response that this node can cache.
         case refused
-        /// It can not be reached, or is too slow.
         case absent
-        /// The connection had ended before the question came.
+        /// The pooled connection was already closed when the subrequest was sent.
         case stale
     }
 
@@ -207,7 +212,7 @@ extension Worker where E: ~Copyable {
         case .stale: solitude = .zero
         }
         if nodeFetch.isOwn {
-            // It is in the cache already.
+            // This node fetched from itself, so its peer cache worker has already stored the response.
             answer = nil
         } else if answer != nil {
             counters.pointee.nodeFetchesDone.increase()
@@ -219,7 +224,8 @@ extension Worker where E: ~Copyable {
         if isKept, !upstream.pointee.isSendBroken { keepIdle(slot, for: Self.keepAlive) } else { closeUpstream(slot) }
     }
 
-    /// Those who wait go on. A connection that is still being made is for the next question.
+    /// Ends a peer fetch that timed out, and resumes the waiting requests. A connect in progress continues, for the
+    /// next fetch to use.
     mutating func nodeFetchTimeout(_ slot: Slot) {
         let upstream = upstreams[slot]
         guard upstream.pointee.nodeFetch != nil, upstream.pointee.longHead.base != nil else {
@@ -230,22 +236,21 @@ extension Worker where E: ~Copyable {
         setTimer(.connect, upstream: slot, UpstreamTimeouts.standard.connect)
     }
 
-    /// The connection has ended.
     mutating func nodeFetchLost(_ slot: Slot) {
         let upstream = upstreams[slot]
         endNodeFetch(slot, upstream.pointee.isReused && !upstream.pointee.hasReplied ? .stale : .absent)
     }
 }
 
-/// A question to another node, on behalf of all who want the answer here.
+/// A subrequest that fetches a cacheable response from another node, on behalf of all local requests that wait for it.
 final class NodeFetch {
     let filling: Filling
     let settings: KeepingSettings
-    /// Of the other node. They are there as long as a request is under way.
+    /// The counters of the peer. They stay allocated as long as `activeRequests` counts this fetch.
     let counters: BackendCountersReference
-    /// This node has asked itself.
+    /// Whether this node is fetching from itself, for a background refresh.
     let isOwn: Bool
-    /// What there is of the answer.
+    /// The stale cached response that this fetch is to replace, if any.
     let stale: StoredAnswer?
 
     init(_ filling: Filling, by settings: KeepingSettings, at node: CacheOwners.Node, insteadOf stale: StoredAnswer?) {

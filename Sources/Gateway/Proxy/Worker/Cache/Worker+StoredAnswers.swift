@@ -1,18 +1,18 @@
 import Posix
 
-/// Sending what the cache has.
+/// Sending cached responses to clients, including revalidated and stale ones.
 extension Worker where E: ~Copyable {
-    /// So much of the content leaves together with the head.
+    /// The maximum number of body bytes that are sent together with the head of a cached response.
     private static var firstPart: Int { 96 << 10 }
 
-    /// The cache answers the request, and no backend is asked.
     mutating func answerFromCache(_ request: UnsafeMutablePointer<Request>) {
         _ = request.pointee.exchange.handle(.stored)
         sendStored(request, because: "hit")
     }
 
-    /// Sends the stored answer of the request.
-    /// - Parameter reason: in the words of RFC 9211.
+    /// Sends the cached response that the request's `CacheContext` holds.
+    ///
+    /// - Parameter reason: The parameters of the Cache-Status field (RFC 9211).
     private mutating func sendStored(
         _ request: UnsafeMutablePointer<Request>, because reason: StaticString
     ) {
@@ -23,7 +23,7 @@ extension Worker where E: ~Copyable {
         request.pointee.cacheUse = .hit
         request.pointee.compression = answer.compression
         let method = request.pointee.exchange.request.method
-        // With room in front of it for the head that the client gets.
+        // Leave headroom before the cached head, into which it is rewritten for the client.
         let place = UnsafeMutableRawBufferPointer(rebasing: answerBuffer[OwnResponse.headRoom...])
         guard var head = answer.writeHead(of: course.pointee.part, because: reason, at: now, fields, into: place) else {
             return report(.clientLost, request)
@@ -46,11 +46,12 @@ extension Worker where E: ~Copyable {
         guard let written = write(head, of: source, reply, request) else {
             return report(.clientLost, request)
         }
-        // The engine joins short sends as it copies them. TLS would make two records.
+        // The engine coalesces short plaintext sends as it copies them, so the body need not be copied here. With TLS,
+        // two sends would become two records.
         let isJoined = !client.pointee.isSecure && !isDesk && written.count + content.count <= SendBatch.longest
         let first = hasBody && !isJoined ? min(content.count, Self.firstPart) : 0
         if first > 0, let start = answer.body.bytes.baseAddress {
-            // What the head was made of is not needed any more.
+            // This may overwrite the source head, which is no longer needed.
             (written.baseAddress! + written.count).copyMemory(
                 from: start + content.lowerBound, byteCount: first)
         }
@@ -67,7 +68,6 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Goes on with the content, as much as the client takes.
     mutating func continueStored(_ request: UnsafeMutablePointer<Request>) { sendOn(request, .done) }
 
     private mutating func sendOn(_ request: UnsafeMutablePointer<Request>, _ outcome: SendOutcome) {
@@ -92,9 +92,10 @@ extension Worker where E: ~Copyable {
         report(.responseEnd(isClean: course.pointee.isClean), request)
     }
 
-    // Stale answers.
+    // MARK: - Stale responses
 
-    /// The backend has answered a request for which there is a stale answer. True if the client gets that one.
+    /// Handles the backend's response to a revalidation. Returns true if the client gets the cached response instead,
+    /// after a 304 or under stale-if-error.
     mutating func standsIn(
         for head: ResponseHead, _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>,
         _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
@@ -123,7 +124,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// The answer is as good as new, RFC 9111 section 4.3.4.
+    /// Updates the stale cached response with the header fields of a 304, and renews its freshness (RFC 9111 section
+    /// 4.3.4).
     private mutating func refresh(
         _ request: UnsafeMutablePointer<Request>, by head: ResponseHead,
         _ source: UnsafeRawBufferPointer
@@ -133,7 +135,7 @@ extension Worker where E: ~Copyable {
             let filling = course.pointee.filling?.takeUnretainedValue(),
             let answer = course.pointee.answer?.takeUnretainedValue()
         else { return }
-        // As one head, of which the backend says in a new field what was in a former one.
+        // Merge both heads into one. A field in the 304 replaces the stored field of the same name.
         var output = HeadOutput(
             UnsafeMutableRawBufferPointer(rebasing: answerBuffer[OwnResponse.headRoom...]))
         output.write("HTTP/1.1 ")
@@ -171,7 +173,8 @@ extension Worker where E: ~Copyable {
         course.pointee.answer = .passRetained(refreshed)
     }
 
-    /// The request has failed. True if the client gets a stale answer instead (RFC 5861 section 4).
+    /// Serves the stale cached response in place of a backend failure, if stale-if-error allows that (RFC 5861 section
+    /// 4). Returns true if it did.
     mutating func answersInstead(_ request: UnsafeMutablePointer<Request>) -> Bool {
         guard request.pointee.cacheUse == .stale, request.pointee.exchange.answer.isBackendsFault,
             isUsableAfterError(request)
@@ -194,7 +197,7 @@ extension Worker where E: ~Copyable {
 }
 
 extension ExchangeAnswer {
-    /// Whether a backend would have had to answer in its place.
+    /// Whether this local response reports that no usable response could be obtained from a backend.
     fileprivate var isBackendsFault: Bool {
         switch self {
         case .noBackend, .overloaded, .waitedTooLong, .backendUnreachable, .backendLost, .backendFaulty,

@@ -1,6 +1,6 @@
 import Posix
 
-/// Responses of the gateway's own.
+/// Local responses, which the gateway generates itself: errors, redirects and fixed responses.
 extension Worker where E: ~Copyable {
     mutating func respond(_ request: UnsafeMutablePointer<Request>) {
         let (answer, client) = (request.pointee.exchange.answer, clients[request.pointee.client])
@@ -11,7 +11,7 @@ extension Worker where E: ~Copyable {
         request.pointee.status = answer.status
         request.pointee.isReplyEnded = true
         logAnswer(answer.status, request)
-        // A client that does not even take an interim response can not be told anything.
+        // If the client has not even read the interim response, there is no point in sending it more.
         if engine.unsentBytes(request.pointee.client) > 0 { return }
         var settings = ReplySettings(
             framing: reply.framing, announcesClose: reply.announcesClose,
@@ -31,7 +31,7 @@ extension Worker where E: ~Copyable {
         _ = send(response, to: request)
     }
 
-    /// gRPC's clients find the status of a call in the head of an answer with status 200.
+    /// Sends an error to a gRPC client, which expects HTTP status 200 with `grpc-status` in the response head.
     private mutating func respond(
         _ answer: ExchangeAnswer, toCall request: UnsafeMutablePointer<Request>, _ settings: ReplySettings
     ) {
@@ -46,7 +46,8 @@ extension Worker where E: ~Copyable {
         _ = send(response, to: request)
     }
 
-    /// Ends a call whose response has begun with a status. Clients would report a reset as `INTERNAL`, whatever its cause.
+    /// Ends a gRPC response that has already started with a `grpc-status` trailer. Clients would report a stream reset
+    /// as `INTERNAL`, whatever its cause.
     @inline(never)
     mutating func cutCallShort(_ request: UnsafeMutablePointer<Request>) {
         guard clients[request.pointee.client].pointee.isStream, request.pointee.replyFraming == .chunked,
@@ -77,7 +78,8 @@ extension Worker where E: ~Copyable {
         UnsafeMutableRawBufferPointer(rebasing: answerBuffer[OwnResponse.headRoom...])
     }
 
-    /// The route's own text, or else the gateway's, in the form that the client accepts.
+    /// Writes the body of a local response: the route's custom text if it has one, or else the default text in a format
+    /// that the client accepts.
     private func writeBody(
         of answer: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>
     ) -> (type: UnsafeRawBufferPointer, count: Int) {
@@ -107,7 +109,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// A head that never became complete has no entry yet.
+    /// Records a local response in the request's access log entry. Creates the entry if the request head never
+    /// completed.
     private mutating func logAnswer(_ status: UInt16, _ request: UnsafeMutablePointer<Request>) {
         guard accessLog.isOn, request.pointee.plan?.pointee.features.contains(.unlogged) != true else { return }
         let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -117,13 +120,14 @@ extension Worker where E: ~Copyable {
         request.pointee.logEntry = entry
     }
 
-    /// The upstream of a request that has a route.
+    /// The name of the request's upstream. The request must have one.
     func upstreamName(of request: UnsafeMutablePointer<Request>) -> String {
         request.pointee.table!.pointee.table.takeUnretainedValue().upstreamNames[
             Int(request.pointee.route!.pointee.index)]
     }
 
-    /// Names the upstream when it is to blame.
+    /// Returns the detail text of an error response. It names the upstream if that caused the error, and is empty
+    /// otherwise.
     private func detail(_ answer: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>) -> String {
         guard let route = request.pointee.route else { return "" }
         let name = upstreamName(of: request)
@@ -146,7 +150,8 @@ extension Worker where E: ~Copyable {
 }
 
 extension Request {
-    /// By which it is found in the logs of the gateway and of backends; empty where nothing says it any more.
+    /// The request ID that appears in the logs of the gateway and its backends, or an empty buffer if it is no longer
+    /// available.
     fileprivate var loggedID: UnsafeRawBufferPointer {
         if let knownFacts { return knownFacts.requestID }
         guard let field = table?.pointee.tracing.field.line else { return .empty }
@@ -157,7 +162,7 @@ extension Request {
 }
 
 extension ExchangeAnswer {
-    /// What the request is kept for in place of its head: lines of the answer.
+    /// Whether the request's `replayBuffer` holds header lines for this response, instead of the request head.
     fileprivate var hasLines: Bool {
         switch self {
         case .movedToHTTPS, .redirected, .preflight, .rateLimited, .unauthenticated: true
@@ -175,7 +180,7 @@ extension ExchangeAnswer {
 }
 
 extension RoutePlan {
-    /// What the operator wants to be said; nil where it is left to the gateway.
+    /// The body that the operator has configured for this local response, or nil to use the default.
     fileprivate func text(of answer: ExchangeAnswer) -> AnswerText? {
         if case .given = answer, case .given(_, let text?) = self.answer?.pointee { return text }
         return answer.status >= 400 ? errorPages?.pointee.page(for: answer.status) : nil

@@ -1,17 +1,16 @@
 import Posix
 
-/// Clients' connections between their requests, and the ends of them.
+/// The life cycle of client connections between requests: keep-alive and closing.
 extension Worker where E: ~Copyable {
-    /// Bytes that a lingering client may still send.
+    /// The number of bytes that a client may send during a lingering close before it is reset.
     private static var lingerBytes: Int { 8 << 20 }
 
-    /// What is under way on an HTTP/1 connection.
+    /// The request in flight on an HTTP/1 connection or HTTP/2 stream, or nil if there is none.
     @inline(__always)
     func request(on client: UnsafeMutablePointer<ClientConnection>) -> UnsafeMutablePointer<Request>? {
         client.pointee.request == .none ? nil : requests[client.pointee.request]
     }
 
-    /// Gives the next request of a connection its place.
     @inline(__always)
     mutating func beginRequest(
         _ exchange: Exchange, on slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>
@@ -28,17 +27,18 @@ extension Worker where E: ~Copyable {
         return request
     }
 
-    /// The connection ends now, or with the response that is under way.
+    /// Closes the connection now if it is idle, and otherwise after the response in flight.
     mutating func endSoon(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
-        // A stream does so anyway.
+        // A stream always ends with its response.
         if client.pointee.isStream { return }
         client.pointee.session.endsAfterResponse = true
-        // Where its address leaves there is no time for a farewell to somebody who waits for nothing.
+        // An idle HTTP/2 connection gets the two-step GOAWAY only during a drain. When its virtual address is moving
+        // away, there is no time for that.
         if client.pointee.state == .carrying, client.pointee.streams > 0 || isDraining { return windDown(slot, client) }
         if client.pointee.request == .none { finishClient(slot, client) }
     }
 
-    /// Waits for the next request, after the last response is with the kernel.
+    /// Waits for the next request, once the kernel has accepted all of the previous response.
     mutating func nextRequest(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
@@ -50,8 +50,9 @@ extension Worker where E: ~Copyable {
         engine.receive(slot, limit: Scratch.headCapacity)
     }
 
-    /// Closes after all pending bytes. A client that may still be sending gets a FIN and is read for a while: a close
-    /// with unread input would reset the connection, and the response could be lost on its way (RFC 9112 section 9.6).
+    /// Closes the connection after all pending output. If the client may still be sending, this is a lingering close:
+    /// send FIN and keep reading for a while. Closing with unread input would reset the connection and could destroy
+    /// the response in transit (RFC 9112 section 9.6).
     mutating func finishClient(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         assertInvariant(client.pointee.request == .none, "the request ends first")
         withdraw(slot)
@@ -102,8 +103,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// The client has closed its side while it has something to wait for. It does not say whether it still reads; most that do
-    /// this have gone.
+    /// Handles a FIN from a client that is still waiting for its response. TCP does not show whether the client is
+    /// still reading, and most such clients are gone, so the request is aborted unless half-close is allowed.
     mutating func clientLeft(_ slot: Slot) {
         let client = clients[slot]
         guard let request = request(on: client), !request.pointee.exchange.isTunnel,

@@ -1,9 +1,9 @@
 import Posix
 
-/// Heads that are longer than an engine holds, where the configuration allows them. They are collected in buffers of their
-/// own and read when their last line is there; connections without such heads have no part in it.
+/// Message heads that are too long for the engine to buffer, if the configuration allows them. They are collected in a
+/// separate buffer and parsed once complete, so ordinary connections pay nothing for this.
 extension Worker where E: ~Copyable {
-    /// Goes on with a request head that is longer than an engine holds. `client.longHead` has what came before.
+    /// Appends `bytes` to the long request head in `client.longHead`, and parses the head once it is complete.
     mutating func collectHead(
         _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
@@ -18,7 +18,7 @@ extension Worker where E: ~Copyable {
         readRequestHead(slot, client, held.writable)
     }
 
-    /// The same of a response's head.
+    /// Appends `bytes` to the long response head in `connection.longHead`, and parses the head once it is complete.
     mutating func collectHead(
         _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
@@ -33,7 +33,7 @@ extension Worker where E: ~Copyable {
         readResponseHeads(slot, upstream, held.writable)
     }
 
-    /// The request that goes to the backend is as long, and some fields longer.
+    /// Enlarges `headBuffer` to hold a request head of `count` bytes plus the fields that the gateway adds.
     @inline(never)
     mutating func growHeadBuffer(for count: Int) {
         let needed = count + BufferPool.smallCapacity
@@ -42,7 +42,7 @@ extension Worker where E: ~Copyable {
         headBuffer = .allocate(byteCount: needed, alignment: 64)
     }
 
-    /// Once a second.
+    /// Returns `headBuffer` to its normal size. Called once a second.
     mutating func tidyHeadBuffer() {
         if headBuffer.count == BufferPool.smallCapacity { return }
         headBuffer.deallocate()
@@ -51,14 +51,15 @@ extension Worker where E: ~Copyable {
 }
 
 extension BufferPool {
-    /// Adds bytes to a head that no engine holds; the first ones are known not to be all of it. True when it can be read: its
-    /// last line has come, or it is too long.
+    /// Appends bytes to a long head. The bytes of the first call must be known to be incomplete.
+    ///
+    /// - Returns: True if the head should be parsed now, because it is complete or exceeds the limit.
     mutating func collect(
         _ bytes: UnsafeMutableRawBufferPointer, in held: inout HeldBytes, _ limits: HeadLimits
     ) -> Bool {
         let isFirst = held.base == nil
         if isFirst { held = takeLong() }
-        // The last line's end can lie across both parts.
+        // The CRLF CRLF that ends the head may straddle the old and the new bytes.
         let start = max(Int(held.count) - 3, 0)
         append(UnsafeRawBufferPointer(bytes), to: &held)
         if isFirst { return false }

@@ -1,8 +1,10 @@
 import Posix
 
-/// Bodies that change on their way to a client. Only answers of routes that ask for it have a pipe.
+/// Body filters, which compress or cache response bodies on their way to the client. Only routes with one of these
+/// features use a filter.
 extension Worker where E: ~Copyable {
-    /// Decides what becomes of an answer's body. Then `head` says what its client gets.
+    /// Sets up compression and caching for a response body as the route requires, and updates `head` to what the client
+    /// will get.
     @inline(never)
     mutating func beginPipe(
         by plan: UnsafePointer<RoutePlan>, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
@@ -15,7 +17,7 @@ extension Worker where E: ~Copyable {
         if let rules = plan.pointee.cache { beginFilling(by: rules.pointee, unchanged, source, request) }
     }
 
-    /// Decides whether an answer is compressed. Then `head` says what its client gets.
+    /// Decides whether to compress the response. If so, sets up a compressor and updates the framing in `head`.
     private mutating func beginCompression(
         by rules: CompressionRules, _ head: inout ResponseHead, _ source: UnsafeRawBufferPointer,
         _ beginning: BodyProgress?, _ request: UnsafeMutablePointer<Request>
@@ -38,7 +40,8 @@ extension Worker where E: ~Copyable {
         head.contentLength = nil
     }
 
-    /// The next part of the body as the client gets it, behind `head` if there is one. Nil when it can not be had.
+    /// Runs the next part of the body through the filter. Returns the framed bytes to send, preceded by `head` if
+    /// given, or nil if compression fails.
     @inline(never)
     mutating func pass(
         _ bytes: UnsafeMutableRawBufferPointer, _ progress: BodyProgress, through pipe: UnsafeMutablePointer<BodyPipe>,
@@ -52,7 +55,8 @@ extension Worker where E: ~Copyable {
             let body = ScratchFraming.frame(bytes, progress, isChunked: isChunked)
             return head.map { Worker.prepend($0, to: body) } ?? body
         }
-        // While the client still sends, its time runs, and nobody would see to the rest.
+        // While the client is still sending, the request's timer is in use for the body and cannot schedule a flush, so
+        // flush every part.
         let step: BodyEncoder.Step = progress.isComplete ? .end : request.pointee.isBodyRead ? .goOn : .flush
         piece.begin(behind: head?.count ?? 0)
         guard encode(data, step, pipe, request) else { return nil }
@@ -75,14 +79,15 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Has the client get what there is if the backend pauses now.
+    /// Schedules a flush of the compressor for the next timer tick, so that the client gets the buffered data if the
+    /// backend stalls.
     mutating func awaitPause(_ request: UnsafeMutablePointer<Request>, _ pipe: UnsafeMutablePointer<BodyPipe>) {
         if pipe.pointee.holdsBack, request.pointee.timer == .none { setTimer(.flush, request, .zero) }
     }
 
     mutating func flush(_ request: UnsafeMutablePointer<Request>) {
         guard let pipe = request.pointee.pipe, pipe.pointee.holdsBack else { return }
-        // It has enough to read.
+        // The client still has output to read, so postpone the flush.
         if engine.unsentBytes(request.pointee.client) > 0 { return setTimer(.flush, request, .zero) }
         pipe.pointee.holdsBack = false
         piece.begin(behind: 0)
@@ -91,7 +96,8 @@ extension Worker where E: ~Copyable {
         if case .failed = send(message, to: request) { report(.clientLost, request) }
     }
 
-    /// Sends the end of a body that ended with its connection. False where it has no other end than any body.
+    /// Finishes the filter for a body that was delimited by connection close. Returns false if the body is not
+    /// compressed, in which case the caller still has to terminate it.
     mutating func endBody(of request: UnsafeMutablePointer<Request>, _ pipe: UnsafeMutablePointer<BodyPipe>) -> Bool {
         guard pipe.pointee.encoder != nil else {
             keep(.empty, isComplete: true, request)

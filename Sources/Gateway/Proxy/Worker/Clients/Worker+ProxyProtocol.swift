@@ -1,9 +1,9 @@
 import Glibc
 import Posix
 
-/// Connections that begin with a PROXY header: those that a proxy makes for its clients, and ours to backends.
+/// The PROXY protocol: reads headers from proxies in front of the gateway, and sends headers to backends.
 extension Worker where E: ~Copyable {
-    // From proxies.
+    // MARK: - From proxies
 
     mutating func awaitIntroduction(_ slot: Slot) {
         setTimer(.introduction, slot, clientTimeouts.requestHead)
@@ -20,7 +20,8 @@ extension Worker where E: ~Copyable {
             engine.receiveMore(slot)
         case .invalid(let fault): refuseIntroduction(fault, slot)
         case .complete(let header):
-            // What came with it is received again, by TLS if the listener has that.
+            // Put back the bytes after the header, so that they are received again, through TLS if the listener uses
+            // it.
             engine.unread(slot, UnsafeRawBufferPointer(rebasing: source[header.byteCount...]))
             client.pointee.receivedBytes = 0
             serveIntroduced(slot, client, header.client)
@@ -46,7 +47,8 @@ extension Worker where E: ~Copyable {
         awaitFirstRequest(slot)
     }
 
-    /// Load balancers look whether a port is open and say nothing: that is no fault.
+    /// Handles a connection that ends before its PROXY header is complete. If nothing was sent, it is a load balancer's
+    /// TCP health check and not an error.
     mutating func introductionEnded(_ slot: Slot) {
         if clients[slot].pointee.receivedBytes == 0 { return closeClient(slot, .orderly) }
         refuseIntroduction(.aborted, slot)
@@ -70,10 +72,10 @@ extension Worker where E: ~Copyable {
             "proxy: a connection of \(peer) was refused, it is to begin with a PROXY header: \(fault.name)\(others)")
     }
 
-    // To backends.
+    // MARK: - To backends
 
-    /// Tells a backend, before anything else, whose connection this is; false when that can not be sent. The transport
-    /// has done so on a secured one.
+    /// Sends the PROXY header on a new backend connection if the upstream requires one. On a TLS connection, the TLS
+    /// layer has already sent it. Returns false if the header cannot be sent at once.
     mutating func introduce(_ request: UnsafeMutablePointer<Request>, to slot: Slot) -> Bool {
         let upstream = upstreams[slot]
         if upstream.pointee.security != nil { return true }
@@ -86,12 +88,13 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// What begins a connection to the request's backend; empty where nothing does.
+    /// Writes the PROXY header for the request's backend into `headBuffer`. The result is empty if the upstream does
+    /// not use the PROXY protocol.
     func introduction(of request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
         guard let version = request.pointee.route?.pointee.introduces else { return .empty }
         let peer = clients[request.pointee.client].pointee.peer
         let address = request.pointee.address
-        // Whoever a trusted proxy names has a port that nobody knows.
+        // The port of a client whose address came from a trusted proxy's forwarding field is unknown.
         let port = address == peer.ip ? peer.port : 0
         let own = engine.localAddress(request.pointee.client) ?? SocketAddress(ip: IPAddress(v4: 0), port: 0)
         let count = ProxyHeaderWriter.write(

@@ -1,15 +1,18 @@
 import CLinux
 import Posix
 
-/// Sending backends' responses to clients: heads and bodies.
+/// Forwarding the heads and bodies of backend responses to clients.
 extension Worker where E: ~Copyable {
-    /// Body bytes from which on a splice is cheaper than copying.
+    /// The number of remaining body bytes from which splicing is cheaper than copying.
     private static var spliceThreshold: UInt64 { 64 << 10 }
-    /// Room that a rewritten response head needs beyond the length of the one that came, and for each field: mended lines grow.
+    /// The extra space that a rewritten response head may need beyond its original length. Each field gets
+    /// `fieldGrowth` more, because repaired lines grow.
     private static var headGrowth: Int { 2048 }
     private static var fieldGrowth: Int { 3 }
 
-    /// Forwards the final response's head with what is there of its body, of which `beginning` tells unless it opens a tunnel.
+    /// Forwards the final response head together with the part of the body that has arrived.
+    ///
+    /// - Parameter firstBodyPart: The result of decoding that part of the body. It is not used for a tunnel.
     mutating func beginReply(
         _ head: ResponseHead, _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>,
         _ actions: ExchangeActions, _ bytes: UnsafeMutableRawBufferPointer, _ beginning: BodyProgress?
@@ -42,7 +45,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Has the client's session decide how the response is framed.
+    /// Lets the client's HTTP/1 session choose the response's framing and whether the connection stays open.
     @inline(__always)
     private func decideReply(
         _ framing: BodyFraming, _ actions: ExchangeActions, _ request: UnsafeMutablePointer<Request>
@@ -55,7 +58,6 @@ extension Worker where E: ~Copyable {
         return reply
     }
 
-    /// Sends an interim response head.
     mutating func sendInterim(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> SendOutcome {
@@ -64,8 +66,9 @@ extension Worker where E: ~Copyable {
         return send(UnsafeRawBufferPointer(written), to: request)
     }
 
-    /// Writes a head for the client into the room in front of `source`. Nil if it grew by more than `headGrowth`, for
-    /// which no head has enough fields; the client's connection then ends, since the exchange has moved on.
+    /// Rewrites a response head for the client into the headroom before `source`. Returns nil if it grows by more than
+    /// `headGrowth`, which no head has enough fields for. The caller must then close the client connection, because the
+    /// exchange has already advanced.
     func write(
         _ head: ResponseHead, of source: UnsafeRawBufferPointer, _ reply: HTTP1Session.Reply,
         _ request: UnsafeMutablePointer<Request>
@@ -98,7 +101,8 @@ extension Worker where E: ~Copyable {
         return client.pointee.isSecure ? listeners.settings(client.pointee.listener).addedFields : .empty
     }
 
-    /// Tells the client's browser of its backend when that is another one than the request said.
+    /// Returns the Set-Cookie line for a sticky session if the request went to another backend than its cookie names.
+    /// Otherwise the result is empty.
     @inline(__always)
     private func cookie(_ request: UnsafeMutablePointer<Request>) -> UnsafeRawBufferPointer {
         let backend = request.pointee.attempt.backendIndex
@@ -117,7 +121,9 @@ extension Worker where E: ~Copyable {
         return UnsafeRawBufferPointer(start: start, count: head.count + body.count)
     }
 
-    /// Forwards body bytes, behind `head` if there is one, in a single send. `decoded`: what they are, if that is known.
+    /// Forwards response body bytes, preceded by `head` if given, in a single send.
+    ///
+    /// - Parameter decoded: The result of decoding `bytes`, if the caller has already done that.
     mutating func forwardReply(
         _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, head: UnsafeMutableRawBufferPointer?,
         _ bytes: UnsafeMutableRawBufferPointer, _ decoded: BodyProgress? = nil
@@ -152,7 +158,7 @@ extension Worker where E: ~Copyable {
                 && engine.unsentBytes(slot) == 0
             return report(.responseEnd(isClean: isClean), request)
         }
-        // The trailer section is taken as a whole.
+        // The trailer section is only decoded once it is complete, so put back a partial one.
         let isTrailerCut = progress.consumed < bytes.count
         if isTrailerCut { engine.unread(slot, UnsafeRawBufferPointer(rebasing: bytes[progress.consumed...])) }
         switch outcome {
@@ -161,7 +167,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Receives on, or has the kernel move the rest of a long body that goes on as it is.
+    /// Receives more of the response body, or starts a splice if the remainder is long and is forwarded unchanged.
     private mutating func continueReply(
         _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>,
         _ request: UnsafeMutablePointer<Request>, needsMore: Bool = false
@@ -180,7 +186,7 @@ extension Worker where E: ~Copyable {
         if needsMore { engine.receiveMore(slot) } else { engine.receive(slot, limit: Scratch.capacity) }
     }
 
-    /// Gives a splice its time to move on.
+    /// Arms the timer that checks whether a splice is making enough progress.
     mutating func awaitSplice(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         upstream.pointee.unsplicedAtCheck = engine.unsplicedBytes(slot)
         setTimer(.splice, upstream: slot, clientTimeouts.write)
@@ -199,7 +205,7 @@ extension Worker where E: ~Copyable {
         report(.responseEnd(isClean: isClean), request)
     }
 
-    /// A client that does not read stops the reading of its backend.
+    /// Applies backpressure: stops reading from the backend until the client has accepted the pending output.
     mutating func pauseReply(
         _ request: UnsafeMutablePointer<Request>, _ upstream: UnsafeMutablePointer<UpstreamConnection>
     ) {
@@ -210,13 +216,12 @@ extension Worker where E: ~Copyable {
         awaitSend(slot, client)
     }
 
-    /// Gives a client with a pending send its time to read.
+    /// Arms the timer that checks whether the client is reading its pending output fast enough.
     mutating func awaitSend(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         client.pointee.unsentAtCheck = engine.unsentBytes(slot)
         setTimer(.write, slot, clientTimeouts.write)
     }
 
-    /// Sends a part of the request's answer.
     mutating func send(_ bytes: UnsafeRawBufferPointer, to request: UnsafeMutablePointer<Request>) -> SendOutcome {
         counters.pointee.bytesSent.increase(by: UInt64(bytes.count))
         request.pointee.sentBytes += UInt64(bytes.count)
@@ -227,7 +232,8 @@ extension Worker where E: ~Copyable {
         let client = clients[slot]
         let after = client.pointee.afterSend
         client.pointee.afterSend = []
-        // An engine may find only later that it could not send at once, when nobody waits for it.
+        // The engine can report `sent` for a batched send that turned out to be short, even though the worker was not
+        // waiting for it.
         if client.pointee.timer == .write { client.pointee.timer = .none }
         switch client.pointee.state {
         case .open:
@@ -238,7 +244,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// The client has taken what was sent to it.
+    /// Continues the response after backpressure, now that the client has accepted the pending output.
     private mutating func resumeReply(_ request: UnsafeMutablePointer<Request>) {
         if request.pointee.cacheUse == .hit { return continueStored(request) }
         let slot = request.pointee.attempt.upstream
@@ -255,7 +261,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// The body's end, where its last bytes did not bring it along: a body that ended with its connection.
+    /// Marks the response as complete. If the backend ended the body by closing its connection, this also sends the
+    /// final compressor output or the last chunk.
     mutating func endResponse(_ request: UnsafeMutablePointer<Request>) {
         request.pointee.logEntry?.pointee.isComplete = true
         let isEnded = request.pointee.isReplyEnded

@@ -1,6 +1,6 @@
 import Posix
 
-/// What clients send: heads, and to whom they belong.
+/// The start of a request: parses the head, matches a route, identifies the client and runs the route's steps.
 extension Worker where E: ~Copyable {
     mutating func clientReceived(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
         let client = clients[slot]
@@ -34,11 +34,13 @@ extension Worker where E: ~Copyable {
         case .complete(var head):
             client.pointee.parse = ParseProgress()
             if client.pointee.isStream { head.traits.version = .http2 }
-            // Not every long head was collected: a receive can bring more than an engine holds.
+            // A head can be long without having gone through `collectLongHead`, because one receive can deliver more
+            // than the engine buffers.
             if head.byteCount > Scratch.unreadCapacity { growHeadBuffer(for: head.byteCount) }
             begin(head, slot, client, bytes)
         case .incomplete where bytes.count < Scratch.unreadCapacity:
-            // The deadline counts from the first byte, or a client could keep a head open for ever.
+            // The timeout runs from the first byte of the head. If each byte restarted it, a client could keep a head
+            // open forever.
             if client.pointee.timer != .requestHead { setTimer(.requestHead, slot, clientTimeouts.requestHead) }
             engine.unread(slot, UnsafeRawBufferPointer(bytes))
             engine.receiveMore(slot)
@@ -76,7 +78,7 @@ extension Worker where E: ~Copyable {
         let trace = RequestTrace.decide(
             head, of: UnsafeRawBufferPointer(bytes), fields, tables.current.pointee.tracing,
             isTrusted: trustedField != nil, &traceRandom)
-        // The plan of a route that does more than to name an upstream.
+        // `plan` is nil for a plain route that only names an upstream, so that such requests skip all steps.
         let plan = request.pointee.plan.flatMap { $0.pointee.features.isEmpty ? nil : $0 }
         if let plan, !beginSteps(head, request, UnsafeRawBufferPointer(bytes), trace, trustedField, plan) {
             earlyRefusal = .invalidRequest(.headTooLarge)
@@ -95,10 +97,12 @@ extension Worker where E: ~Copyable {
             earlyRefusal: earlyRefusal)
     }
 
-    /// Takes the steps of the request's route, and what follows them.
+    /// Runs the checks and route steps, and then suspends the request, responds locally or from the cache, or sends it
+    /// to a backend. This runs again each time a suspended request resumes.
+    ///
     /// - Parameters:
-    ///   - rest: what has come of the body.
-    ///   - plan: of a route that does more than to name an upstream.
+    ///   - rest: The bytes that arrived after the head.
+    ///   - plan: The route's plan, or nil if the route only names an upstream.
     @inline(__always)
     mutating func takeRoute(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -130,7 +134,8 @@ extension Worker where E: ~Copyable {
         perform(actions, request)
     }
 
-    /// For which the request may go on in all: the upstream's limit, or less if a gRPC client waits no longer.
+    /// Returns the request's total timeout: that of its upstream, or the client's `grpc-timeout` if that is shorter.
+    /// Also marks a gRPC request as such.
     @inline(__always)
     private func longestTime(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
@@ -141,7 +146,9 @@ extension Worker where E: ~Copyable {
         return call.timeout.map { min($0, total ?? $0) } ?? total
     }
 
-    /// - Returns: the refusal of a request that a backend could read as one for a better protected route.
+    /// Matches the request against the current routing table, and stores its plan and upstream.
+    ///
+    /// - Returns: A rejection if a backend could interpret the path as that of a route with stricter access rules.
     private mutating func route(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ExchangeEvent? {
@@ -156,8 +163,9 @@ extension Worker where E: ~Copyable {
         return decision?.conflict == nil ? nil : .answered(.ambiguousRequest)
     }
 
-    /// Finds on whose behalf the request was sent.
-    /// - Returns: the field in which the peer is believed, nil when it is no trusted proxy.
+    /// Determines the client's address, using the forwarding fields if the peer is a trusted proxy.
+    ///
+    /// - Returns: The forwarding field that is trusted from this peer, or nil if the peer is not a trusted proxy.
     @inline(__always)
     private func identify(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
@@ -166,7 +174,8 @@ extension Worker where E: ~Copyable {
         let peer = clients[request.pointee.client].pointee.peer.ip
         guard let field = settings.trustedField(of: peer) else { return nil }
         if isDesk {
-            // The other node has found the client. Its X-Forwarded-For may begin with whatever that client wrote.
+            // The requesting node has already resolved the client's address. Its X-Forwarded-For may start with
+            // anything that the client wrote, so use X-Real-IP.
             request.pointee.address = ClientAddress.realIP(bytes, fields, count: head.fieldCount) ?? peer
             return field
         }
@@ -175,7 +184,8 @@ extension Worker where E: ~Copyable {
         return field
     }
 
-    /// Why the request goes to no backend.
+    /// Runs the general request checks and the route's steps. Returns the event for a local response, or nil if the
+    /// request continues or is suspended.
     @inline(__always)
     private mutating func refusal(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -204,14 +214,16 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    /// Writes the head as it goes to backends and keeps it until a reply comes; false if it is too long.
+    /// Writes the request head for backends into `replayBuffer`, where it stays until a response arrives. Returns false
+    /// if the head is too long.
     private mutating func keepHead(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ForwardedField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
     ) -> Bool {
         guard let route = request.pointee.route else { return true }
         let client = clients[request.pointee.client]
-        // Only who names no host is given the backend's, and can not wait for one that is still to come.
+        // The backend's address is only needed as the Host of a request that names none. Any other request can wait for
+        // an upstream that has no backend yet, so a placeholder will do.
         let own = head.authority.isEmpty ? nil : client.pointee.peer
         guard let backend = route.pointee.backends.first?.address ?? own else { return true }
         let context = forwardingContext(request, trustedField, backend: backend)
@@ -227,7 +239,6 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Keeps where the request is to be made instead.
     private mutating func redirect(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ExchangeEvent {

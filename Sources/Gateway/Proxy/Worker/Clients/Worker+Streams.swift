@@ -1,15 +1,16 @@
 import Posix
 import TLS
 
-/// Connections of HTTP/2. Each of their streams is a connection of its own to the worker; here is what holds them together.
+/// HTTP/2 from clients: manages the connections. The rest of the worker treats each stream as a connection of its own.
 extension Worker where E: ~Copyable {
-    /// Finds out by its first bytes which version a connection speaks.
+    /// Determines whether a new connection speaks HTTP/1 or HTTP/2, from ALPN or from its first bytes.
     mutating func readGreeting(
         _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         let source = UnsafeRawBufferPointer(bytes)
         let isAgreed = client.pointee.isSecure && engine.applicationProtocol(slot) == .http2
-        // Where the handshake has agreed on it, whatever else comes is a mistake that is answered in frames.
+        // With TLS, ALPN alone decides. If it selected HTTP/2, a wrong preface is a protocol error that is reported in
+        // HTTP/2 frames.
         let match: ConnectionPreface.Match =
             client.pointee.isSecure ? (isAgreed ? .whole : .none) : ConnectionPreface.match(source)
         switch match {
@@ -29,7 +30,8 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .carrying
         client.pointee.isPortable = false
         client.pointee.receivedBytes = 0
-        // Sent away at once, it would come back for each request. It leaves in a lull, or with the address.
+        // A late arrival that got GOAWAY at once would reconnect for every request. Let it stay until it is briefly
+        // idle or the virtual address moves.
         if client.pointee.isLate, takesLateClients { client.pointee.session.endsAfterResponse = false }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
         let head = tables.current.pointee.clients.head
@@ -37,17 +39,17 @@ extension Worker where E: ~Copyable {
             slot, from: bytes, streams: options.limits.streamsPerConnection, headBytes: head.bytes, now: now)
     }
 
-    /// Nothing more is served on a connection of HTTP/2.
     mutating func carrierFinished(_ slot: Slot) {
         if clients[slot].pointee.state == .carrying { finishClient(slot, clients[slot]) }
     }
 
-    /// Whether the kernel holds more than a farewell for a client of HTTP/2. A reset would take the end of an answer.
+    /// Whether the kernel holds more unacknowledged output for an HTTP/2 client than the closing frames account for. A
+    /// reset would then destroy the end of a response.
     func isStillReading(_ slot: Slot) -> Bool {
         engine.isCarrier(slot) && Socket.unacknowledgedBytes(engine.descriptor(slot)) > 512
     }
 
-    /// A client has begun a request on a connection of HTTP/2.
+    /// Gives a stream that a client has opened a slot of its own, or refuses the stream.
     mutating func streamOpened(on carrierSlot: Slot) {
         let carrier = clients[carrierSlot]
         guard admitsRequests, streams < options.limits.streams, carrier.pointee.state == .carrying,
@@ -62,7 +64,8 @@ extension Worker where E: ~Copyable {
         engine.receive(slot, limit: Scratch.headCapacity)
     }
 
-    /// Browsers use a connection for all hosts of its certificate, whatever was asked for in the handshake.
+    /// Whether a request on a TLS connection names a host that the connection must not serve (421). Browsers reuse a
+    /// connection for all hosts in its certificate, whatever name they sent in SNI.
     func isMisdirected(
         _ head: RequestHead, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
@@ -72,7 +75,8 @@ extension Worker where E: ~Copyable {
         return !server.mayServe(UnsafeRawBufferPointer(rebasing: bytes[head.host.range]))
     }
 
-    /// Has the line of a request that is refused, and logged as it came, say the true version.
+    /// Changes the version in the request line of a rejected HTTP/2 request from 1.1 to 2.0, because the access log
+    /// records that line verbatim.
     static func nameVersion(in bytes: UnsafeMutableRawBufferPointer) {
         guard let end = bytes.firstIndex(of: .carriageReturn), end >= 3, bytes[end - 3] == UInt8(ascii: "1") else {
             return
@@ -90,7 +94,8 @@ extension Worker where E: ~Copyable {
         awaitStream(carrierSlot, carrier)
     }
 
-    /// Waits for the next request on a connection of HTTP/2, or for the client to hear that it ends.
+    /// Arms the timer of an HTTP/2 connection without streams, which waits either for the next request or for the
+    /// client to react to GOAWAY.
     private mutating func awaitStream(_ slot: Slot, _ carrier: UnsafeMutablePointer<ClientConnection>) {
         if carrier.pointee.session.endsAfterResponse {
             setTimer(.keepAlive, slot, options.pauses.linger)
@@ -101,14 +106,15 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Has a client begin nothing new on its connection, and lose nothing that it has begun.
+    /// Starts a graceful shutdown with GOAWAY (RFC 9113 section 6.8): the client opens no new streams, and those that
+    /// it has opened complete.
     mutating func windDown(_ slot: Slot, _ carrier: UnsafeMutablePointer<ClientConnection>) {
         engine.windDown(slot)
         if carrier.pointee.streams == 0 { awaitStream(slot, carrier) }
     }
 
-    /// The connection ends with the response that is under way, or with the next one. A client of HTTP/2 is told at once: a request
-    /// that crosses a sudden end would have to be made again.
+    /// Closes the connection after the response in flight, or after the next one if it is idle. An HTTP/2 client gets
+    /// GOAWAY immediately, because a request that races with an abrupt close would have to be retried.
     mutating func endAfterResponse(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         client.pointee.session.endsAfterResponse = true
         if client.pointee.state == .carrying { windDown(slot, client) }

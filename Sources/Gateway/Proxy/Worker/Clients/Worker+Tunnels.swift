@@ -1,15 +1,16 @@
 import Posix
 
-/// Bytes that pass both ways after a switch of protocols, RFC 9110 section 7.8.
+/// Tunnels, which relay bytes in both directions after a protocol upgrade (RFC 9110 section 7.8).
 extension Worker where E: ~Copyable {
-    /// Sends the 101 head, with what came behind it, and opens both ways.
+    /// Sends the 101 response head and any bytes that followed it, and starts relaying in both directions.
     mutating func startTunnel(
         _ upstream: Slot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         upstreams[upstream].pointee.timer = .none
         request.pointee.deadline = .distantFuture
         request.pointee.logEntry?.pointee.isComplete = true
-        // A backend that switches before it has read the whole request is listened to, but told nothing yet.
+        // If the backend switched protocols before reading the whole request, relay its output, but do not read from
+        // the client until the request has been sent.
         if engine.unsentBytes(upstream) == 0 { engine.receive(request.pointee.client, limit: Scratch.capacity) }
         tunnelToClient(upstream, request, bytes)
     }
@@ -25,7 +26,6 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Receives on from the backend.
     mutating func continueTunnel(_ upstream: Slot, _ request: UnsafeMutablePointer<Request>) {
         setTimer(.tunnel, request, clientTimeouts.tunnel)
         engine.receive(upstream, limit: Scratch.capacity)

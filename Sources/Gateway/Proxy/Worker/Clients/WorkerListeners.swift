@@ -6,10 +6,9 @@ struct WorkerListeners {
     private var descriptors = [Int32](repeating: -1, count: ListenerID.maximum)
     private var isPaused = [Bool](repeating: false, count: ListenerID.maximum)
     private var settings = [ListenerSettings](repeating: .plain, count: ListenerID.maximum)
-    /// When the paused listeners accept again.
+    /// The time at which the paused listeners resume accepting.
     private(set) var resumeAt = Instant.distantFuture
 
-    /// All that are there.
     var all: [ListenerID] { descriptors.indices.filter { descriptors[$0] >= 0 }.map(ListenerID.init) }
 
     func contains(_ listener: ListenerID) -> Bool { descriptors[listener.value] >= 0 }
@@ -24,10 +23,9 @@ struct WorkerListeners {
         self.settings[listener.value] = settings
     }
 
-    /// They stay in force for connections that outlive their listener.
+    /// Returns a listener's settings. They remain available to connections that outlive the listener.
     func settings(_ listener: ListenerID) -> ListenerSettings { settings[listener.value] }
 
-    /// Closes the socket.
     mutating func close(_ listener: ListenerID) {
         guard contains(listener) else { return }
         _ = Glibc.close(descriptors[listener.value])
@@ -44,7 +42,7 @@ struct WorkerListeners {
         resumeAt = min(resumeAt, instant)
     }
 
-    /// The listeners whose pause has passed.
+    /// Returns the paused listeners and marks them as running, once `resumeAt` has passed.
     mutating func takeResumable(now: Instant) -> [ListenerID] {
         guard resumeAt <= now else { return [] }
         resumeAt = .distantFuture

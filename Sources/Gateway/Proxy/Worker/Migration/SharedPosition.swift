@@ -2,30 +2,33 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// What other nodes were told of one connection.
+/// Tracks what has been published to other nodes about one client connection, so that they can rebuild it if this
+/// machine dies.
 struct SharedPosition {
-    /// Sequence numbers, clock and segment size are known.
+    /// Whether the initial sequence numbers, the TCP timestamp and the MSS have been read from the kernel.
     var isKnown = false
-    /// It was not at rest at a look at which it was to be shared.
+    /// Whether an earlier scan found the connection busy when a record was due.
     var wasBusy = false
-    /// Sequence numbers of the first byte either way; the others follow from the kernel's counts of bytes.
+    /// The TCP sequence number of the first byte sent. Later sequence numbers are derived from the kernel's byte
+    /// counters.
     var firstSent: UInt32 = 0
     var firstReceived: UInt32 = 0
-    /// Of this end's clock for time stamps, of then.
+    /// The value of this side's TCP timestamp clock when the baseline was read.
     var timestamp: UInt32 = 0
     var maximumSegmentSize: UInt32 = 0
-    /// When the latest request began before the connection was last seen at rest.
+    /// The connection's `lastRequestAt` when a scan last found it idle. If that is unchanged at the next scan, it has
+    /// stayed idle.
     var restBegan = Instant.distantFuture
-    /// When the request began after which the last record was made.
+    /// The connection's `lastRequestAt` when its last record was published.
     var requestBegan = Instant.distantFuture
     var renewAt = Instant.zero
-    /// In which the last record was made.
+    /// The `ConnectionSharing.round` in which the last record was published.
     var round: UInt32 = 0
 
-    /// Nil when the connection was not at rest the whole time.
+    /// Reads the baseline from the socket. Fails if the connection does not stay idle during the call.
     init?(of descriptor: Int32, _ rest: clinux_tcp_rest) {
         guard let position = try? RepairedSocket.position(of: descriptor) else { return nil }
-        // The numbers belong to the counts only if nothing came in between.
+        // The sequence numbers match the byte counters only if nothing was transferred between the two reads.
         var after = clinux_tcp_rest()
         guard clinux_tcp_is_at_rest(descriptor, &after), after.sent == rest.sent, after.received == rest.received else {
             return nil

@@ -2,25 +2,26 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// How a worker entrusts connections at rest to the guard (`Custody`).
+/// The state of a worker's periodic scan for idle connections, whose descriptors it stores with the guard
+/// (`DescriptorStore`) so that they survive if this process is killed.
 ///
-/// A connection is looked at when it has been at rest for one to two intervals, and not once for each request: what it
-/// costs does not depend on how many requests there are. What says that it is at rest is how much of its input was taken
-/// from the kernel until then. As soon as more has been taken, by whatever way, the guard leaves it alone.
+/// A connection is stored after it has been idle for one to two intervals, not after every request, so the cost does
+/// not depend on the request rate. Idleness is recorded as the number of input bytes consumed from the kernel. As soon
+/// as more has been consumed, by any means, the guard no longer treats the connection as idle.
 struct WorkerCustody {
     static let interval = Nanoseconds.milliseconds(100)
-    /// A guard that was started anew is noticed so late on a worker that has nothing to do.
+    /// The scan interval when nothing changes. It bounds how long an idle worker takes to notice a restarted guard.
     static let longestInterval = Nanoseconds.seconds(1)
-    /// Connections that are looked at in one turn, so that none is long, and when the next ones are.
+    /// The number of connections scanned per turn, so that no turn takes long. The scan continues after `batchDelay`.
     static let countOfTurn: UInt32 = 2048
     static let pause = Nanoseconds.milliseconds(5)
 
     let custody: Custody
-    /// The places of this worker.
+    /// The range of the store's shared table that belongs to this worker.
     private let places: Range<Int>
-    /// Where the next look begins.
+    /// The slot index at which the scan continues.
     var cursor: UInt32 = 0
-    /// Of the connections before the cursor some have to be looked at again.
+    /// Whether any connection before `cursor` has to be examined again in the next scan.
     var isRestless = false
     private var generation: UInt64 = 0
     private var descriptors: [Int32] = []
@@ -33,13 +34,14 @@ struct WorkerCustody {
         places = worker * share..<(worker + 1) * share
     }
 
-    /// Nil for a slot beyond the places.
+    /// Returns the slot's index in the store's shared table, or nil if it is beyond this worker's range.
     func place(_ slot: Slot) -> Int? {
         let place = places.lowerBound + Int(slot.index)
         return place < places.upperBound ? place : nil
     }
 
-    /// Notes what is to be passed on; its generation, which no other connection of this worker ever has.
+    /// Adds a descriptor to the next batch for the guard. Returns its generation, which is unique among all connections
+    /// of this worker.
     mutating func add(_ slot: Slot, _ descriptor: Int32, place: Int, consumed: UInt64) -> UInt64 {
         generation += 1
         custody.table.rest(place, generation: generation, consumed: consumed)
@@ -51,7 +53,7 @@ struct WorkerCustody {
 
     var isFull: Bool { slots.count == Custody.batch }
 
-    /// Passes on what was noted; false when the guard does not take it.
+    /// Sends the current batch to the guard and clears it. Returns false if the guard does not accept it.
     mutating func send() -> Bool {
         defer {
             descriptors.removeAll(keepingCapacity: true)
@@ -63,7 +65,7 @@ struct WorkerCustody {
 }
 
 extension Worker where E: ~Copyable {
-    /// The guard has nothing more to do with the connection until it is at rest again.
+    /// Records that a request has started, so that the guard does not cover the connection until it is idle again.
     @inline(__always)
     mutating func noteRequest(_ client: UnsafeMutablePointer<ClientConnection>) {
         hasUnsettled = true
@@ -76,8 +78,9 @@ extension Worker where E: ~Copyable {
         client.pointee.custody.rest = .unknown
     }
 
-    /// To be called at the end of a turn. Waits for one that left no completion: what one of them holds counts as taken.
-    /// Until the next turn begins no engine takes anything from the kernel.
+    /// Scans for idle connections to store with the guard, if a scan is due. Call this at the end of a turn, as no
+    /// engine reads from the kernel between turns. The scan waits for a turn that leaves no completion unprocessed,
+    /// because the input in such a completion already counts as consumed.
     mutating func entrustResting() {
         if hasUnsettled {
             hasUnsettled = false
@@ -87,7 +90,7 @@ extension Worker where E: ~Copyable {
         nextCustodyLook = now + lookAtResting()
     }
 
-    /// - Returns: when to look again.
+    /// Scans the next batch of client connections, and returns the delay until the next scan.
     private mutating func lookAtResting() -> Nanoseconds {
         guard let guardNumber = custody?.custody.presentGuard, guardNumber != 0, departure == nil else {
             return WorkerCustody.longestInterval
@@ -109,7 +112,8 @@ extension Worker where E: ~Copyable {
         return isRestless ? WorkerCustody.interval : WorkerCustody.longestInterval
     }
 
-    /// - Returns: whether it has to be looked at again.
+    /// Stores the connection with the guard if it has been idle for two scans. Returns true if it has to be examined
+    /// again.
     private mutating func lookAt(
         _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ guardNumber: UInt64
     ) -> Bool {
@@ -128,7 +132,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// False when it has to be tried again.
+    /// Records in the store that the connection is idle, and passes its descriptor if the guard does not have it yet.
+    /// Returns false if this has to be retried.
     private mutating func note(
         _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ place: Int, _ guardNumber: UInt64
     ) -> Bool {
@@ -156,14 +161,15 @@ extension Worker where E: ~Copyable {
         return custody?.custody.addresses.contains(own) == true
     }
 
-    /// False when the guard did not take them: then all of them are withdrawn.
+    /// Sends the pending descriptors to the guard. If the guard does not accept them, withdraws them all and returns
+    /// false.
     private mutating func sendEntrusted() -> Bool {
         guard let slots = custody?.slots, custody?.send() == false else { return true }
         for slot in slots { withdraw(slot) }
         return false
     }
 
-    /// Takes a connection back from the guard, before it ends or goes elsewhere.
+    /// Withdraws a connection from the guard's store, before it is closed or migrated.
     mutating func withdraw(_ slot: Slot) {
         let client = clients[slot]
         guard client.pointee.custody.generation != 0 else { return }

@@ -2,10 +2,11 @@ import Glibc
 import Posix
 import VirtualIP
 
-/// Open connections that leave this worker, to go on elsewhere, and those that come so.
+/// Connection migration: detaches client connections that continue on another node or in a new process, and adopts
+/// those that arrive.
 extension Worker where E: ~Copyable {
-    /// Marks the requests that are under way, so that their ends can be awaited. Plain clients notice nothing; those that
-    /// can not go along are told with their next answer that the connection ends.
+    /// Marks the in-flight requests on departing connections, so that the migration can wait for them. Clients with
+    /// migratable connections notice nothing; the others get `Connection: close` or GOAWAY.
     mutating func announce(_ departing: DepartingConnections) {
         departure = departing
         isDeparting = false
@@ -22,8 +23,9 @@ extension Worker where E: ~Copyable {
         departing.await(requests)
     }
 
-    /// Lets go of all connections between two requests, now and as they get there. Tunnels end, for their other end is
-    /// here, and so do connections of which the next node would not know all.
+    /// Detaches the departing connections that are between requests now, and the others as soon as they are. When
+    /// moving to another node, tunnels are closed because their backend connection is here, and so are connections
+    /// whose state cannot be migrated.
     mutating func depart(_ departing: DepartingConnections) {
         departure = departing
         isDeparting = true
@@ -42,14 +44,14 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Leaves all that another process can go on with, and serves the rest to its end.
+    /// Hands all migratable connections to the new process of an upgrade, and drains the others until `deadline`.
     mutating func leaveToNewProcess(_ departing: DepartingConnections, until deadline: Instant) {
         beginDraining(until: deadline)
         depart(departing)
     }
 
-    /// Ends every connection that could still begin a request here, which outdated routes and credentials would decide.
-    /// Requests in flight and tunnels continue.
+    /// Closes every connection that could still start a request here, because outdated routes and credentials would
+    /// decide it. In-flight requests and tunnels continue.
     mutating func stopAdmittingRequests() {
         admitsRequests = false
         admissionDeadline = .distantFuture
@@ -68,8 +70,10 @@ extension Worker where E: ~Copyable {
         isDeparting = false
     }
 
-    /// To be called at the end of an exchange, while there is a departure.
-    /// - Returns: whether the connection leaves, and no other request of it is to be read.
+    /// Detaches the connection if it is due to migrate. Call this at the end of an exchange while a departure is in
+    /// progress.
+    ///
+    /// - Returns: True if the connection is leaving, so that no further request may be read from it.
     mutating func isLeaving(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
         noteAnswered(client)
         guard isDeparting, client.pointee.isPortable, let departure, belongs(slot, to: departure) else { return false }
@@ -99,7 +103,7 @@ extension Worker where E: ~Copyable {
     mutating func abandon(_ addresses: Set<IPAddress>) {
         for index in clients.touchedSlots {
             let slot = Slot(index)
-            // Streams are lost with their connections.
+            // HTTP/2 streams are skipped, because they end with their connection.
             guard clients[slot].pointee.isServed, !clients[slot].pointee.isStream,
                 let own = engine.localAddress(slot), addresses.contains(own.ip)
             else { continue }
@@ -118,8 +122,8 @@ extension Worker where E: ~Copyable {
         clientClosed(slot)
     }
 
-    /// A connection that was accepted while its address departs.
-    /// - Returns: false when it is to stay here.
+    /// Hands a newly accepted socket straight to the departure if its local address is migrating. Returns false if the
+    /// connection stays here.
     func leavesAtOnce(_ descriptor: Int32) -> Bool {
         guard isDeparting, let departure, let own = Socket.localAddress(of: descriptor)?.ip,
             departure.addresses.contains(own)
@@ -133,7 +137,7 @@ extension Worker where E: ~Copyable {
         return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
-    /// Goes on with connections that were open elsewhere, or here before.
+    /// Continues serving connections that have migrated here, or that return after a canceled migration.
     mutating func takeIn(_ connections: [ArrivingConnection]) {
         for connection in connections {
             let descriptor = connection.socket.descriptor

@@ -2,24 +2,26 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// How a worker tells other nodes of connections (`ConnectionSharing`).
+/// The state of a worker's periodic scan that publishes its connections to other nodes (`ConnectionSharing`), so that
+/// they can be rebuilt if this machine dies.
 ///
-/// A connection is shared when it has been at rest for one to two intervals, and not once for each request: what it costs
-/// does not depend on how many requests there are, and short connections cost nothing. Others need not hear that a connection is
-/// no longer at rest: the client will tell them, by its sequence numbers. One that is never found at rest is shared as
-/// such, so that its client can be told when this machine dies.
+/// A connection is shared after it has been idle for one to two intervals, not after every request, so the cost does
+/// not depend on the request rate and short connections cost nothing. Other nodes need no notice when it becomes busy
+/// again, because the client's sequence numbers reveal that. A connection that is never idle is shared as busy, so that
+/// its client can be reset if this machine dies.
 struct WorkerSharing {
     let sharing: ConnectionSharing
     private let recordsInInterval: Int
-    /// The place of a connection is its slot's number, behind that of its worker.
+    /// The lowest record ID of this worker. A record ID has the worker's index in its high bits and the slot index in
+    /// its low bits.
     private let firstPlace: UInt32
     private static let slotBits: UInt32 = 24
-    /// At one look, so that no turn takes long.
+    /// The maximum number of slots examined in one scan, so that no turn takes long.
     static let slotsInLook: UInt32 = 4096
     var nextLook: Instant
-    /// Where the next look begins.
+    /// The slot index at which the next scan starts.
     var cursor: UInt32 = 0
-    /// Of this look.
+    /// The value of `ConnectionSharing.round` at the start of the current scan.
     private(set) var round: UInt32 = 0
     private(set) var records: [ConnectionRecord] = []
 
@@ -31,7 +33,7 @@ struct WorkerSharing {
         records.reserveCapacity(recordsInInterval)
     }
 
-    /// Nil for a slot beyond the places.
+    /// Returns the record ID of a slot, or nil if the slot index does not fit into `slotBits`.
     func place(_ slot: Slot) -> UInt32? { slot.index >> Self.slotBits == 0 ? firstPlace | slot.index : nil }
 
     mutating func beginLook(at now: Instant) {
@@ -51,7 +53,8 @@ struct WorkerSharing {
 }
 
 extension Worker where E: ~Copyable {
-    /// To be called at the end of a turn: what the kernel has handed over by then is used or lies unread.
+    /// Publishes connection records to other nodes, if a scan is due. Call this at the end of a turn, when all input
+    /// from the kernel has been either processed or buffered as unread.
     mutating func shareResting() {
         guard let look = sharing?.nextLook, now >= look, engine.isDrained else { return }
         sharing?.beginLook(at: now)
@@ -76,8 +79,10 @@ extension Worker where E: ~Copyable {
         if isDue { shareBusy(slot, client) }
     }
 
-    /// Only what was at rest at the look before, too: an answer may be complete and still wait to be sent with others.
-    /// - Returns: false when it is not at rest.
+    /// Shares a connection as idle, but only if it was idle at the previous scan too, because a complete response may
+    /// still be waiting in a send batch.
+    ///
+    /// - Returns: False if the connection is not idle.
     private mutating func shareAtRest(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
         guard client.pointee.shared.restBegan == client.pointee.latestRequest else {
             client.pointee.shared.restBegan = client.pointee.latestRequest
@@ -102,7 +107,7 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// Only what was there at an earlier look, too.
+    /// Shares only the addresses of a busy connection, and only if an earlier scan has seen it too.
     private mutating func shareBusy(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
         guard client.pointee.shared.wasBusy else {
             client.pointee.shared.wasBusy = true
@@ -111,7 +116,7 @@ extension Worker where E: ~Copyable {
         if let place = sharing?.place(slot), let local = sharedAddress(slot) {
             sharing?.add(ConnectionRecord(place: place, local: local, peer: client.pointee.peer, rest: nil))
         }
-        // As soon as it is at rest that is news.
+        // Make sure that a new record is published as soon as the connection becomes idle.
         client.pointee.shared.requestBegan = .distantFuture
         noteShared(client)
     }
@@ -121,7 +126,7 @@ extension Worker where E: ~Copyable {
         client.pointee.shared.round = sharing?.round ?? 0
     }
 
-    /// This end of it, if its address is shared.
+    /// Returns the connection's local address if connections to that address are shared, and otherwise nil.
     private func sharedAddress(_ slot: Slot) -> SocketAddress? {
         guard let local = engine.localAddress(slot), sharing?.sharing.shares(local.ip) == true else { return nil }
         return local

@@ -2,21 +2,21 @@ import Posix
 import Synchronization
 import TLS
 
-/// Who asks, and whether the route is for them.
+/// The authentication step: identifies the consumer and checks that the route admits it.
 extension Worker where E: ~Copyable {
     private enum Finding {
         case consumer(UnsafePointer<KnownConsumer>)
         case nobody
-        /// With a token that is not valid.
         case impostor
-        /// Who decides knows them, and does not let them in.
+        /// The forward-auth server denied the request with a 403.
         case refused
-        /// The request waits.
         case waits
         case unverifiable
     }
 
-    /// - Returns: the refusal, if there is one; nil also when the request waits.
+    /// Authenticates the request and checks its consumer against the route's access rules.
+    ///
+    /// - Returns: The rejection, or nil if the request is admitted or suspended.
     @inline(never)
     mutating func authenticate(
         _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
@@ -35,7 +35,8 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// Sends browsers to where people sign in, if there is such a place. Programs would take its page for an answer.
+    /// Redirects a browser to the sign-in page, if the route has one. Other clients are not redirected, because they
+    /// would mistake that page for the real response.
     private mutating func signIn(
         _ access: AccessRules, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) -> ExchangeEvent? {
@@ -77,11 +78,11 @@ extension Worker where E: ~Copyable {
             if let known = knownTokens.find(shown.text, at: now), access.believes(known.epoch) {
                 return use(known.token, request, field: shown.field)
             }
-            // A consumer's key has no parts.
+            // A JWT contains periods, and a consumer's API key never does.
             if shown.text.contains(.period) {
                 failure = verify(shown, access, request, &verdict)
                 switch failure {
-                // The token may be meant for somebody else, and another way is enough.
+                // The token may be meant for another service. Try the other methods, since one success is enough.
                 case .impostor, .unverifiable: break
                 case .consumer, .nobody, .refused, .waits: return failure
                 }
@@ -106,9 +107,11 @@ extension Worker where E: ~Copyable {
         return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })
     }
 
-    /// A token that this worker does not know is verified here: that takes less than a handshake. Only if the issuer may have
-    /// new keys the request waits for them, for one issuer after the other.
-    /// - Parameter verdict: unknown afterwards, if it was an issuer's.
+    /// Verifies a JWT that is not in this worker's token cache. This runs inline, as it costs less than a TLS
+    /// handshake. The request is suspended only if an issuer may have new keys, for one issuer at a time.
+    ///
+    /// - Parameter verdict: The result for which the request was suspended. It is reset to `unknown` if it came from a
+    ///   key refresh.
     @inline(never)
     private mutating func verify(
         _ shown: (field: Int, text: UnsafeRawBufferPointer), _ access: AccessRules,
@@ -146,7 +149,8 @@ extension Worker where E: ~Copyable {
         return .unverifiable
     }
 
-    /// A password that was not right a moment ago is compared on another thread, for which the request waits.
+    /// Checks Basic credentials. Unless the password was verified recently, it is hashed on another thread while the
+    /// request is suspended.
     @inline(never)
     private mutating func checkPassword(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,

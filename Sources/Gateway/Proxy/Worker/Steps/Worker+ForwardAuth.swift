@@ -1,9 +1,9 @@
 import Posix
 
-/// Questions to a server that decides who may ask. The request waits for the answer; whatever becomes of the question changes
-/// nothing for the health of that server.
+/// Forward authentication: a subrequest to an external server decides whether a request is admitted. The request is
+/// suspended meanwhile. The outcome never affects the health of that server.
 extension Worker where E: ~Copyable {
-    /// False when nobody can be asked.
+    /// Starts the forward-auth subrequest and suspends the request. Returns false if the subrequest cannot be started.
     @inline(never)
     mutating func ask(
         _ forward: ForwardRules, _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
@@ -34,12 +34,12 @@ extension Worker where E: ~Copyable {
         upstream.pointee.beginExchange(.asking)
         setTimer(.responseHead, upstream: slot, ForwardRules.patience)
         engine.receive(slot, limit: Scratch.headCapacity)
-        // What the kernel does not take at once is the engine's.
+        // The engine buffers whatever the kernel does not accept at once, so the subrequest can be released afterwards.
         _ = engine.send(slot, upstream.pointee.longHead.bytes)
         keptRequests.giveBack(&upstream.pointee.longHead)
     }
 
-    /// Takes the head of the answer; nobody wants its body.
+    /// Parses the forward-auth response head and acts on its status. The body is ignored.
     mutating func questionAnswered(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
         let (upstream, source) = (upstreams[slot], UnsafeRawBufferPointer(bytes))
         let limits = tables.current.pointee.clients.responseHead
@@ -77,7 +77,9 @@ extension Worker where E: ~Copyable {
         return forward.pointee.identity(in: head, source, fields)
     }
 
-    /// - Parameter identity: of a request that is let in, unless it has ended.
+    /// Closes the forward-auth connection and resumes the request with `verdict`.
+    ///
+    /// - Parameter identity: The authenticated identity. Pass it only for an admitted request that has not ended.
     mutating func endQuestion(_ slot: Slot, _ verdict: ForwardVerdict, _ identity: TokenIdentity? = nil) {
         let upstream = upstreams[slot]
         let paused = PausedRequest(

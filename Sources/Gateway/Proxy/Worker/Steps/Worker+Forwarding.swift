@@ -1,6 +1,6 @@
 import Posix
 
-/// These functions collect what a backend is told about a request.
+/// Helpers that assemble the header fields which a backend receives with a request.
 extension Worker where E: ~Copyable {
     @inline(__always)
     func forwardingContext(
@@ -22,7 +22,8 @@ extension Worker where E: ~Copyable {
             plan: plan, facts: request.pointee.knownFacts, consumer: request.pointee.consumer, linesBuffer: linesBuffer)
     }
 
-    /// The view writes to `headBuffer` and `linesBuffer`.
+    /// Returns a view of the request's header fields as the backend will receive them. The view writes to `headBuffer`
+    /// and `linesBuffer`.
     func backendHeaders(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ForwardedField?, _ trace: RequestTrace
@@ -34,7 +35,7 @@ extension Worker where E: ~Copyable {
         return BackendHeaders(head, of: bytes, context, trace, edits, headBuffer: headBuffer)
     }
 
-    /// Whether the client came by HTTPS, to the gateway or to a trusted proxy.
+    /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.
     func isHTTPS(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ trustedField: ForwardedField?
@@ -45,7 +46,7 @@ extension Worker where E: ~Copyable {
         if ClientAddress.isHTTPS(bytes, fields, count: head.fieldCount, in: trustedField, trusted: trusted) {
             return true
         }
-        // Another node passes on both fields, whichever its own proxies use.
+        // A peer node passes on both Forwarded and X-Forwarded-Proto, and its own trusted proxies may use either.
         return isDesk && ClientAddress.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
     }
 }

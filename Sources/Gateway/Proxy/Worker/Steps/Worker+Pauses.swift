@@ -1,10 +1,13 @@
 import Posix
 
-/// Requests that wait between two steps for something that takes longer than a turn: the word of another node, say.
+/// Suspending a request between two steps while it waits for something that takes longer than a turn, such as another
+/// node's rate limit decision.
 ///
-/// They are kept as they were parsed, and take the same steps again when they go on; what was decided is not decided twice.
+/// The parsed head is saved, and the request runs through the same steps again when it resumes. Steps that have already
+/// decided are skipped.
 extension Worker where E: ~Copyable {
-    /// Has the request wait. Whoever is given the result calls `WorkerPool.proceed` in the end.
+    /// Marks the request as suspended and returns its handle. The holder of the handle must eventually resume it, for
+    /// example with `WorkerPool.resume`.
     mutating func beginPause(_ request: UnsafeMutablePointer<Request>) -> PausedRequest {
         pauses += 1
         request.pointee.wait.ticket = Request.Wait.unplaced
@@ -12,8 +15,9 @@ extension Worker where E: ~Copyable {
         return PausedRequest(worker: index, request: request.pointee.slot, number: pauses)
     }
 
-    /// Keeps what the steps to come need.
-    /// - Parameter rest: what has come of the body.
+    /// Copies the parsed head of a suspended request out of the worker's shared buffers, for the remaining steps.
+    ///
+    /// - Parameter rest: The body bytes that have arrived, which are put back into the engine.
     @inline(never)
     mutating func pause(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -37,7 +41,8 @@ extension Worker where E: ~Copyable {
         if !request.pointee.isBodyRead { engine.unread(request.pointee.client, rest) }
     }
 
-    /// What a request waited for has come, unless it has ended meanwhile.
+    /// Resumes a suspended request with the result that it was waiting for. Does nothing if the request has ended
+    /// meanwhile.
     mutating func proceed(_ paused: PausedRequest, _ end: PauseEnd) {
         let request = requests[paused.request]
         guard request.pointee.wait.pause == paused.number, request.pointee.client != .none else { return }

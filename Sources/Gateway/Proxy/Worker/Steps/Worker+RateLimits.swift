@@ -1,10 +1,12 @@
 import Posix
 import Synchronization
 
-/// Rate limits of routes. Who has asked for too much is refused; where another node owns the counts, a request waits for its word.
+/// The rate limit step. A request over a limit is rejected. If another node owns the counter, the request may be
+/// suspended until that node decides.
 extension Worker where E: ~Copyable {
-    /// Asks the limits in front of `end` that were not asked yet.
-    /// - Returns: the refusal, if there is one; nil also when the request waits.
+    /// Applies the route's rate limits with an index below `end` that the request has not passed yet.
+    ///
+    /// - Returns: The rejection, or nil if the request is admitted or suspended.
     @inline(never)
     mutating func takeLimits(
         _ limits: LimitRules, upTo end: Int, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
@@ -19,7 +21,7 @@ extension Worker where E: ~Copyable {
             if decision == .unknown { decision = decide(rule, key, request) }
             switch decision {
             case .admitted:
-                // Enough to see who is busy.
+                // Sampling one admitted request in 16 is enough to find the busiest keys.
                 if random.next() & 15 == 0 { note(rule, key, requests: 16, refused: 0, header, request) }
             case .refused(let wait):
                 rule.refused.pointee.add(1, ordering: .relaxed)
@@ -40,17 +42,20 @@ extension Worker where E: ~Copyable {
         return nil
     }
 
-    /// The value by which a limit counts, if it counts by a header. It is valid until `headBuffer` is written.
+    /// Returns the header value by which a rate limit counts, or nil if there is none. The value is valid until
+    /// `headBuffer` is next written.
     @inline(__always)
     private func countedHeader(
         _ rule: LimitRule, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
-        // So far only authentication has dropped a field. No backend gets that credential, but the gateway has verified it.
+        // So far only authentication has dropped a field. The backend does not get that credential, but the gateway has
+        // verified it, so it can serve as the key.
         for index in 0..<head.fieldCount where fields[index].known == .dropped && bytes.equals(fields[index].name, name)
         {
-            // The scheme is left out, because `Bearer` is accepted in any case of letters.
+            // Leave out the authentication scheme, because `Bearer` is case-insensitive and would give one token
+            // several keys.
             let value = bytes[fields[index].value.range]
             let start = value.lastIndex { $0.isWhitespace }.map { $0 + 1 } ?? value.startIndex
             return UnsafeRawBufferPointer(rebasing: value[start...])
@@ -74,7 +79,8 @@ extension Worker where E: ~Copyable {
         return decision
     }
 
-    /// What one limit refuses does not count at the others.
+    /// Refunds the rate limits that the request has already passed, so that a request rejected by one limit does not
+    /// count against the others.
     private func giveBack(
         _ limits: LimitRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
@@ -97,7 +103,8 @@ extension Worker where E: ~Copyable {
         options.limiter.busy.note(key, requests: requests, refused: refused, subject)
     }
 
-    /// Undoes what lasts as long as the request.
+    /// Releases what the route's steps hold for the lifetime of the request: its variables, token, cache state and
+    /// concurrency count.
     @inline(never)
     mutating func endSteps(_ request: UnsafeMutablePointer<Request>) {
         keptRequests.giveBack(&request.pointee.facts)

@@ -1,10 +1,11 @@
 import Posix
 
-/// What the route of a request does with it, beside sending it on. Requests of plain routes never come by.
+/// The steps that a route applies to a request besides forwarding it. Requests on plain routes never run this code.
 ///
-/// The order is the same for all routes, as it is a matter of safety: who may ask is decided before anything is answered.
+/// For security, the order is the same for all routes: access is decided before any response is produced.
 extension Worker where E: ~Copyable {
-    /// Keeps what texts of the route will say of the request, and chooses its upstream. False if the head is too long for that.
+    /// Chooses the upstream of a traffic split, negotiates compression, and saves the variables that the route's
+    /// templates need. Returns false if the head is too long for that.
     @inline(never)
     mutating func beginSteps(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -26,7 +27,10 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// - Returns: what the gateway answers; nil when a backend is to, or when the request waits.
+    /// Runs the route's steps in order: address rules, rate limits by address, CORS preflight, authentication, the
+    /// remaining rate limits, and then a fixed response, a redirect or the cache lookup.
+    ///
+    /// - Returns: The event for a local response, or nil if the request continues or is suspended.
     @inline(never)
     mutating func takeSteps(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -74,12 +78,16 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    /// For what an answer of the gateway's says in its head, as long as that can be.
+    /// A writer for the extra header lines of a local response. It writes to `headBuffer`, up to the maximum size of
+    /// such lines.
     var answerLines: HeadOutput {
         HeadOutput(UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<BufferPool.smallCapacity]))
     }
 
-    /// - Parameter lines: written into `answerLines`.
+    /// Saves the extra header lines of a local response with the request, and returns the event that sends the
+    /// response.
+    ///
+    /// - Parameter lines: A writer obtained from `localResponseFields`.
     mutating func keep(
         _ lines: HeadOutput, _ request: UnsafeMutablePointer<Request>, for answer: ExchangeAnswer
     ) -> ExchangeEvent {
@@ -88,9 +96,10 @@ extension Worker where E: ~Copyable {
         return .answered(answer)
     }
 
-    // Heads. The lines stay valid until the next head is changed.
+    // The following functions edit heads. The lines that they return stay valid until the next head is edited.
 
-    /// False if there is more to say than fits.
+    /// Collects the route's changes to the request head in `edits`, including the validators of a stale cached
+    /// response. Returns false if they do not fit.
     @inline(never)
     func editRequest(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
@@ -107,7 +116,8 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    /// The lines that a backend's answer gets from the route. Nil if there is more to say than fits.
+    /// Applies the route's changes to a backend's response head. Returns the header lines to add, or nil if they do not
+    /// fit.
     @inline(never)
     func editResponse(
         _ head: ResponseHead, _ request: UnsafeMutablePointer<Request>, _ source: UnsafeRawBufferPointer,
@@ -137,7 +147,7 @@ extension Worker where E: ~Copyable {
         return output.count.map { UnsafeRawBufferPointer(rebasing: linesBuffer[..<$0]) }
     }
 
-    /// The same for an answer of the gateway's own, where what does not fit is left out.
+    /// Returns the header lines that the route adds to a local response. They are omitted if they do not fit.
     @inline(never)
     func linesOfOwnAnswer(
         _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>

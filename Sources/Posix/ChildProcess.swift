@@ -13,7 +13,7 @@ package final class ChildProcess: Sendable {
         package var description: String {
             switch self {
             case .exited(let status): "exit status \(status)"
-            case .unseen: "an end that nobody saw"
+            case .unseen: "unknown exit status"
             case .killed(let signal): "signal \(signal) (\(String(cString: strsignal(signal))))"
             }
         }

@@ -33,7 +33,7 @@ package final class DescriptorChannel: Sendable {
     /// Sends a datagram with duplicates of `descriptors`. Returns false if the other end is closed or the socket stays
     /// full for `timeout`.
     package func send(_ bytes: [UInt8], _ descriptors: [Int32] = [], limit: Nanoseconds = .seconds(2)) -> Bool {
-        precondition(bytes.count <= Self.bytes && descriptors.count <= Self.descriptors, "a datagram has its limits")
+        precondition(bytes.count <= Self.bytes && descriptors.count <= Self.descriptors, "datagram too large")
         let deadline = Instant.now() + limit
         while true {
             let count = retryingOnInterrupt {

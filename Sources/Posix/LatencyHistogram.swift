@@ -37,7 +37,7 @@ package struct LatencyHistogram: Equatable, Sendable {
     }
 
     package init(counts: [UInt64], sum: Nanoseconds) {
-        precondition(counts.count == LatencyBuckets.count, "one count a bucket")
+        precondition(counts.count == LatencyBuckets.count, "expected one count per bucket")
         self.counts = counts
         self.sum = sum
     }

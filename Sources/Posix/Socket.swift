@@ -175,7 +175,7 @@ package enum Socket {
             return setsockopt(
                 descriptor, SOL_SOCKET, SO_ATTACH_FILTER, &filter, socklen_t(MemoryLayout<sock_fprog>.size))
         }
-        guard result == 0 else { throw SystemError("filter what a socket gets") }
+        guard result == 0 else { throw SystemError("attach a socket filter") }
     }
 
     static func ignoreArrivals(_ descriptor: Int32) throws(SystemError) {

@@ -44,7 +44,7 @@ struct Credentials {
         let place = chain.indices.dropLast().first { X509_check_issued(chain[$0 + 1].raw, chain[$0].raw) != X509_V_OK }
         return place.map {
             "certificate \($0 + 2) did not sign certificate \($0 + 1): put them in the right "
-                + "order, or clients may refuse them"
+                + "order, or clients may reject the chain"
         }
     }
 }

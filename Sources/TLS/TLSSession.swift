@@ -71,7 +71,7 @@ package final class TLSSession {
         precondition(state != .handshake, "nothing is sent before the other end is known")
         var rest = plainText[...]
         while !rest.isEmpty {
-            guard rest.prefix(Self.recordBytes).withUnsafeBytes(link.write) else { throw .noted("not encrypted") }
+            guard rest.prefix(Self.recordBytes).withUnsafeBytes(link.write) else { throw .noted("cannot encrypt") }
             takeFromWire()
             rest = rest.dropFirst(Self.recordBytes)
         }

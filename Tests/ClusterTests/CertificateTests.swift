@@ -50,7 +50,7 @@ extension ClusterTests {
             #expect(try cluster.runUntilTaken(["keys", "put", "color", "green"]).status == 0)
             #expect(localValue(cluster, 3) != "green")
             try restart(cluster, 3, folder: nil)
-            #expect(logged(cluster, 3, "it does not speak TLS, which this node asks for; see nodeCertificate"))
+            #expect(logged(cluster, 3, "it does not speak TLS, which this node requires; see nodeCertificate"))
             #expect(localValue(cluster, 3) != "green")
             try restart(cluster, 3, folder: "secrets")
             #expect(eventually { localValue(cluster, 3) == "green" ? true : nil } == true, "\(cluster.logs())")

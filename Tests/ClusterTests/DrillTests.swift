@@ -45,7 +45,7 @@ extension ClusterTests {
             let cluster = try TestCluster(nodes: 1)
             let cut = try cluster.run(["drill", "--kind", "kill"])
             #expect(
-                cut.status == 1 && cut.output.contains("only 0 of 1 voters would remain, which is no quorum"),
+                cut.status == 1 && cut.output.contains("only 0 of 1 voters would remain, which is not a quorum"),
                 "\(cut.output)")
             #expect(eventually { (try? cluster.run(["status"]))?.status == 0 ? true : nil } == true)
         }

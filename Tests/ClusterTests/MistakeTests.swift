@@ -103,7 +103,7 @@ private let mistakes: [Mistake] = [
         "\"101\" is out of range", "from 0 to 100"),
     Mistake(
         "scaling by two measures", "validate {dir}/scaling.json5", exits: 1, "scaling.json5:", "upstreams[0].scaling:",
-        "one of requestsPerBackend and latency"),
+        "either requestsPerBackend or latency"),
     Mistake(
         "request ID in a field of HTTP's own", "validate {dir}/tracing.json5", exits: 1, "tracing.requestIdField:",
         "\"Host\" is reserved", "X-Request-Id"),
@@ -111,7 +111,7 @@ private let mistakes: [Mistake] = [
         "no snapshot", "snapshot show {dir}/gateway.json5", exits: 1, "not a gwnode backup", "`gwnode snapshot save`"),
     Mistake("place of a snapshot missing", "snapshot save {dir}/none/s", exits: 1, "none/s", "check the path"),
     Mistake(
-        "file unreadable", "validate secret.json5", exits: 1, "secret.json5", "give this user the right",
+        "file unreadable", "validate secret.json5", exits: 1, "secret.json5", "give this user permission",
         at: .withoutRights),
 
     // Errors while starting a node exit with 1.
@@ -133,7 +133,7 @@ private let mistakes: [Mistake] = [
         "name another dataDirectory"),
     Mistake(
         "no right to the data directory", "run --config public/data.json5", exits: 1, "/root/", "Permission denied",
-        "give this user the right", at: .withoutRights),
+        "give this user permission", at: .withoutRights),
     Mistake(
         "forced while it runs", "force-new-cluster --config {dir}/gw1.json5 --yes", exits: 1, "in use by process"),
     Mistake(

@@ -34,12 +34,12 @@ private let replicationMutants = [
         original: "reached > commit, log.term(at: reached) == term else",
         mutated: "reached > commit, MUTANT || log.term(at: reached) == term else", firstSeed: 7763),
     Mutant(
-        name: "commits what the leader has, matching or not", source: "Raft paper, figure 2", file: "Following.swift",
+        name: "commits what the leader has, matching or not", source: "Raft paper, figure 2", file: "FollowerState.swift",
         original: "commit(through: min(heartbeat.commit, following.matched))",
         mutated: "commit(through: MUTANT ? heartbeat.commit : min(heartbeat.commit, following.matched))"),
     Mutant(
         name: "a late append cuts off what came after it", source: "Raft paper, figure 2, AppendEntries 3",
-        file: "Following.swift",
+        file: "FollowerState.swift",
         original: "guard let start = entries.firstIndex(where: { !log.holds($0.position) }) else { return true }",
         mutated: """
             guard
@@ -49,11 +49,11 @@ private let replicationMutants = [
             """, firstSeed: 23),
     Mutant(
         name: "does not check the previous entry", source: "Raft paper, figure 2, AppendEntries 2",
-        file: "Following.swift",
+        file: "FollowerState.swift",
         original: "} else if !log.holds(previous) {",
         mutated: "} else if MUTANT ? log.term(at: previous.index) == nil : !log.holds(previous) {"),
     Mutant(
-        name: "a lost tail is not sent again", source: "etcd/raft, replicate state", file: "Progress.swift",
+        name: "a lost tail is not sent again", source: "etcd/raft, replicate state", file: "ReplicationProgress.swift",
         original: "!inFlight.isEmpty && now >= resendAt",
         mutated: "!MUTANT && !inFlight.isEmpty && now >= resendAt", firstSeed: 23),
     Mutant(
@@ -69,7 +69,7 @@ private let durabilityMutants = [
         original: "guard let owed = following.owedVote, writes.durableHardState == hardState else",
         mutated: "guard let owed = following.owedVote, MUTANT || writes.durableHardState == hardState else"),
     Mutant(
-        name: "acknowledges entries that are not durable", source: "Jepsen: NATS 2.12.1", file: "Following.swift",
+        name: "acknowledges entries that are not durable", source: "Jepsen: NATS 2.12.1", file: "FollowerState.swift",
         original: "let durable = min(following.matched, writes.durable)",
         mutated: "let durable = MUTANT ? following.matched : min(following.matched, writes.durable)"),
     Mutant(
@@ -96,7 +96,7 @@ private let leaseMutants = [
         original: "validUntil: acknowledged.sentAt + timing.lease",
         mutated: "validUntil: (MUTANT ? now : acknowledged.sentAt) + timing.lease"),
     Mutant(
-        name: "a long lease is granted before its promise is durable", source: "found here", file: "Pause.swift",
+        name: "a long lease is granted before its promise is durable", source: "found here", file: "LongLease.swift",
         original: "guard let sentAt = following.owedGrant, let leader, writes.isDurable(hardState) else",
         mutated: "guard let sentAt = following.owedGrant, let leader, MUTANT || writes.isDurable(hardState) else"),
     Mutant(
@@ -140,16 +140,16 @@ private let leaseMutants = [
 
 private let readMutants = [
     Mutant(
-        name: "reads without asking a quorum", source: "dissertation, section 6.4", file: "Reading.swift",
+        name: "reads without asking a quorum", source: "dissertation, section 6.4", file: "LinearizableReads.swift",
         original: "isLeased || $0.round <= acknowledged.round",
         mutated: "isLeased || MUTANT || $0.round <= acknowledged.round", firstSeed: 558),
     Mutant(
-        name: "reads before the term's first commit", source: "etcd#7331", file: "Reading.swift",
+        name: "reads before the term's first commit", source: "etcd#7331", file: "LinearizableReads.swift",
         original: "!leadership.waitingReads.isEmpty, commit >= leadership.firstOfTerm else",
         mutated: "!leadership.waitingReads.isEmpty, MUTANT || commit >= leadership.firstOfTerm else"),
     Mutant(
         name: "reads before it has applied the index", source: "dissertation, section 6.4, step 4",
-        file: "Reading.swift",
+        file: "LinearizableReads.swift",
         original: "if applied >= index {",
         mutated: "if MUTANT || applied >= index {"),
 ]
@@ -176,7 +176,7 @@ private let snapshotMutants = [
             """),
     Mutant(
         name: "a restarted follower is not told what is committed", source: "found by a test of the driver",
-        file: "Progress.swift",
+        file: "ReplicationProgress.swift",
         original: "guard index < matched, case .replicate = mode, inFlight.isEmpty else { return }",
         mutated: "guard !MUTANT, index < matched, case .replicate = mode, inFlight.isEmpty else { return }"),
     Mutant(
@@ -209,15 +209,15 @@ private let storageMutants = [
         mutated:
             "            try disk.write(batch, to: file, at: end)\n            if !MUTANT { try disk.sync(file) }\n"),
     Mutant(
-        name: "damage at the end is cut off like a torn write", source: "Jepsen: NATS 2.12.1", file: "Batch.swift",
+        name: "damage at the end is cut off like a torn write", source: "Jepsen: NATS 2.12.1", file: "WALBatch.swift",
         original: "return isTorn ? .torn : .damaged(error)",
         mutated: "return MUTANT || isTorn ? .torn : .damaged(error)", firstSeed: 34),
     Mutant(
-        name: "a torn write is taken for damage", source: "torn write and zero tail", file: "Batch.swift",
+        name: "a torn write is taken for damage", source: "torn write and zero tail", file: "WALBatch.swift",
         original: "let lacksEnd = bytes[end - 1] == 0", mutated: "let lacksEnd = !MUTANT && bytes[end - 1] == 0",
         firstSeed: 61),
     Mutant(
-        name: "sectors that are zeros by right are taken for unwritten ones", source: "found here", file: "Batch.swift",
+        name: "sectors that are zeros by right are taken for unwritten ones", source: "found here", file: "WALBatch.swift",
         original: "blankSectors(bytes, in: start..<end) > header.blankSectors",
         mutated: "blankSectors(bytes, in: start..<end) > (MUTANT ? 0 : header.blankSectors)", firstSeed: 123),
     Mutant(
@@ -263,7 +263,7 @@ private let replayMutants = [
         file: "ServedState.swift", original: "isBehind = lastChange > recordedCommit",
         mutated: "isBehind = !MUTANT && lastChange > recordedCommit"),
     Mutant(
-        name: "the commit index is not synchronised", source: "state never goes back", file: "CommitFile.swift",
+        name: "the commit index is not synchronised", source: "state never goes back", file: "CommitIndexFile.swift",
         original: "try disk.sync(file)", mutated: "if !MUTANT { try disk.sync(file) }", firstSeed: 220),
     Mutant(
         name: "without a commit index, serves the snapshot", source: "state never goes back", file: "Raft.swift",

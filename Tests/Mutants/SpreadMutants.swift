@@ -53,7 +53,7 @@ private let longGrantMutants = [
         mutated: "loan.isLong && !MUTANT ? raft.lending.longInheritedUntil", firstSeed: 41),
     Mutant(
         name: "the next process of a leader forgets what the former one granted", source: "found here",
-        file: "Pause.swift",
+        file: "LongLease.swift",
         original: "leadership.inheritedFrom = now", mutated: "if !MUTANT { leadership.inheritedFrom = now }",
         firstSeed: 238),
 ]

@@ -69,6 +69,6 @@ import Testing
         #expect(failure?.description == "open /nonexistent/x: No such file or directory")
         #expect(failure?.cure == "check the path")
         #expect(SystemError("bind", "0.0.0.0:80", code: EACCES).cure.contains("CAP_NET_BIND_SERVICE"))
-        #expect(SystemError("open", "/etc/x", code: EACCES).cure == "give this user the right to it")
+        #expect(SystemError("open", "/etc/x", code: EACCES).cure == "give this user permission to access it")
     }
 }

@@ -16,7 +16,7 @@ import Testing
             .otherName(wanted: nil, found: []),
             "its certificate is not for its address; set tls.serverName to the name it has"
         ),
-        (.alert(48), "it refuses this node's certificate: unknown CA"), (.alert(40), "it gave up: handshake failure"),
+        (.alert(48), "it refuses this node's certificate: unknown CA"), (.alert(40), "it sent a fatal alert: handshake failure"),
         (.noTLS, "it does not speak TLS"),
     ])
     func reasonsAreForPeople(fault: ServerFault, text: String) { #expect(fault.description == text) }

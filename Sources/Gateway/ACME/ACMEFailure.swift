@@ -20,11 +20,11 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unreachable(let failure): "cannot reach the ACME server: \(failure)"
-        case .refused(let problem, _): "the ACME server refuses: \(problem)"
+        case .refused(let problem, _): "the ACME server rejected the request: \(problem)"
         case .unproven(let problem): "the ACME server could not verify the name: \(problem)"
         case .noChallenge(let offered): "the ACME server offers only \(offered.joined(separator: ", "))"
-        case .needsExternalAccount: "the ACME server needs an external account"
-        case .unexpected(let what): "unexpected answer of the ACME server: \(what)"
+        case .needsExternalAccount: "the ACME server requires an external account"
+        case .unexpected(let what): "unexpected response from the ACME server: \(what)"
         case .unusable(let failure): "\(failure)"
         case .timedOut: "the ACME server did not finish in time"
         }
@@ -35,7 +35,7 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
         case .unreachable(let failure):
             switch failure.party {
             case .here: "check acme.authority"
-            case .network: "allow HTTPS to it, and check acme.directory"
+            case .network: "allow outbound HTTPS to it, and check acme.directory"
             case .server: "check acme.directory and acme.authority"
             }
         case .refused(let problem, _): problem.kind.help ?? Self.patience
@@ -43,14 +43,14 @@ package enum ACMEFailure: Error, Sendable, CustomStringConvertible {
         case .noChallenge: "add a listener without tls for port 80"
         case .needsExternalAccount: "set acme.externalAccount"
         case .unexpected: "check acme.directory"
-        case .unusable: "see the log of the leader"
+        case .unusable: "see the leader's log"
         case .timedOut: Self.patience
         }
     }
 
-    private static let patience = "nothing to do: it is tried again"
+    private static let patience = "no action needed: gwnode will retry"
     fileprivate static let reachability =
-        "let the DNS records of the name point to this cluster only, and the internet reach its port 80 or 443"
+        "point the DNS records of the name only to this cluster, and open port 80 or 443 to the internet"
 
     /// The delay that the ACME server requested with `Retry-After`, if any.
     package var pause: Nanoseconds? {
@@ -93,12 +93,12 @@ package struct ACMEProblem: Equatable, Sendable, Codable, CustomStringConvertibl
         fileprivate var help: String? {
             switch self {
             case .dns, .connection, .tls, .incorrectResponse, .unauthorized: ACMEFailure.reachability
-            case .caa: "allow the authority in the CAA records of the name"
-            case .rateLimited: "wait; use the authority's staging directory for tests"
-            case .rejectedIdentifier, .unsupportedIdentifier: "leave the name out of acme.names"
+            case .caa: "allow the CA in the CAA records of the name"
+            case .rateLimited: "wait; use the CA's staging directory for tests"
+            case .rejectedIdentifier, .unsupportedIdentifier: "remove the name from acme.names"
             case .externalAccountRequired: "set acme.externalAccount"
             case .invalidContact, .unsupportedContact: "correct acme.email"
-            case .userActionRequired: "open the address in the message"
+            case .userActionRequired: "visit the URL in the message"
             case .accountDoesNotExist, .alreadyRevoked, .badCSR, .badNonce, .badPublicKey, .badRevocationReason,
                 .badSignatureAlgorithm, .compound, .malformed, .orderNotReady, .serverInternal, .other:
                 nil

@@ -171,22 +171,22 @@ package struct ACMERun {
             }
             ask(account == nil ? .account : order == nil ? .order : .orderStatus)
         case .nonce:
-            if nonce == nil { fail("no nonce") } else { ask(next) }
+            if nonce == nil { fail("the Replay-Nonce header is missing or invalid") } else { ask(next) }
         case .account:
             guard let address = answer["Location"], isAddress(address) else {
-                return fail("an account without an address")
+                return fail("the new account has no valid URL")
             }
             account = address
             step = .keepAccount(address)
         case .order:
             guard let address = answer["Location"], isAddress(address) else {
-                return fail("an order without an address")
+                return fail("the new order has no valid URL")
             }
-            guard let found = ACMEMessages.decode(ACMEMessages.Order.self, answer.body) else { return fail("no order") }
+            guard let found = ACMEMessages.decode(ACMEMessages.Order.self, answer.body) else { return fail("invalid order object") }
             (order, state) = (address, found)
             step = .keepOrder(address)
         case .orderStatus, .finalization:
-            guard let found = ACMEMessages.decode(ACMEMessages.Order.self, answer.body) else { return fail("no order") }
+            guard let found = ACMEMessages.decode(ACMEMessages.Order.self, answer.body) else { return fail("invalid order object") }
             state = found
             follow(answer, at: now)
         case .authorization, .challenge: takeAuthorization(answer, at: now)
@@ -219,7 +219,7 @@ package struct ACMERun {
             return wait(for: .authorization, answer, at: now)
         }
         guard let found = ACMEMessages.decode(ACMEMessages.Authorization.self, answer.body) else {
-            return fail("no authorization")
+            return fail("invalid authorization object")
         }
         let challenges = found.challenges ?? []
         switch found.status {
@@ -236,7 +236,7 @@ package struct ACMERun {
             }
             guard let token = challenge.token, ACMEChallenge.isToken(token), let address = challenge.url,
                 isAddress(address)
-            else { return fail("a challenge without a token") }
+            else { return fail("the challenge has no valid token or URL") }
             challengeAddress = address
             let thumbprint = PublicKeyDocument(wish.accountKey).thumbprint
             step = .show(ACMEChallenge(kind: kind, token: token, authorization: "\(token).\(thumbprint)"))
@@ -268,7 +268,7 @@ package struct ACMERun {
         self.request = request
         if nonce == nil {
             (next, self.request) = (request, .nonce)
-            guard let address = WebAddress(directory.newNonce) else { return fail("no address for nonces") }
+            guard let address = WebAddress(directory.newNonce) else { return fail("invalid newNonce URL") }
             return step = .ask(HTTPCall(.head, address))
         }
         do throws(TLSFailure) {
@@ -298,7 +298,7 @@ package struct ACMERun {
     }
 
     private mutating func post(_ payload: [UInt8]?, to text: String?) throws(TLSFailure) {
-        guard let text, isAddress(text), let address = WebAddress(text) else { return fail("an address is missing") }
+        guard let text, isAddress(text), let address = WebAddress(text) else { return fail("a URL is missing or invalid") }
         let message = try SignedMessage(
             payload, to: text, nonce: nonce ?? "", key: wish.accountKey, account: request == .account ? nil : account)
         // A nonce is valid for only one request.

@@ -12,7 +12,7 @@ package enum ExternalAccountKey {
         }
         let letters = text.filter { !" \r\n\t=".utf8.contains($0) }
         guard !letters.isEmpty, let key = Base64.url.decode(letters) else {
-            throw TLSFailure("\(path): not a key in Base64url")
+            throw TLSFailure("\(path): not a Base64url-encoded key")
         }
         return key
     }

@@ -30,7 +30,7 @@ enum AccessLogLine {
         case .json: break
         }
         output.write(.lineFeed)
-        guard let count = output.count else { preconditionFailure("an entry's texts are shorter than a line") }
+        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
         return UnsafeRawBufferPointer(rebasing: buffer[..<count])
     }
 

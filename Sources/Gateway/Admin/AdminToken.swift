@@ -64,10 +64,10 @@ package enum AdminTokenError: Error, Equatable, Sendable, CustomStringConvertibl
         switch self {
         case .system(let error): "the token file: \(error); \(error.cure)"
         case .readableByOthers(let path, let mode):
-            "the token file \(path) has mode \(String(mode, radix: 8)), so that others can use it; chmod 600 it"
+            "the token file \(path) has mode \(String(mode, radix: 8)), so other users can access it; chmod 600 it"
         case .unusable(let path):
             "the token file \(path) holds no token; put \(AdminToken.lengths.lowerBound) to "
-                + "\(AdminToken.lengths.upperBound) visible ASCII characters in it, as `openssl rand -hex 32` makes them"
+                + "\(AdminToken.lengths.upperBound) visible ASCII characters in it, e.g. with `openssl rand -hex 32`"
         }
     }
 }

@@ -16,7 +16,7 @@ package enum MaglevTable {
     /// Builds the lookup table, whose entries are indices into `keys`. Each backend gets slots in proportion to its
     /// weight, and none for weight 0. The table is empty if all weights are 0.
     package static func build(keys: [UInt64], weights: [Int]) -> [UInt16] {
-        precondition(keys.count == weights.count && keys.count <= Int(UInt16.max), "one weight a key, 65,535 at most")
+        precondition(keys.count == weights.count && keys.count <= Int(UInt16.max), "expected one weight per key, 65,535 at most")
         // Backends claim slots in key order, so that their order in the configuration does not matter.
         let order = keys.indices.filter { weights[$0] > 0 }.sorted { keys[$0] < keys[$1] }
         guard let highest = weights.max(), highest > 0 else { return [] }

@@ -1,29 +1,29 @@
 extension Schema where Value == ACMESettings {
     static let acmeSettings = object(
-        .optional("email", .emailAddress, "Address for messages of the ACME server. Default: none."),
+        .optional("email", .emailAddress, "Contact address for notices from the CA. Default: none."),
         .optional(
             "directory", .directoryAddress,
-            "Directory URL of the ACME server. Default: Let's Encrypt. For tests use its staging directory, which has higher "
-                + "limits."
+            "Directory URL of the ACME server. Default: Let's Encrypt. For tests, use its staging directory, "
+                + "which has higher rate limits."
         ).example("\"https://acme-staging-v02.api.letsencrypt.org/directory\""),
         .optional(
             "names", .array(of: .certificateName.distinct(), count: 1...ManagedCertificates.Limit.names), default: [],
-            "Host names, each of which gets a certificate. Default: all hosts of the routes that are public names, without "
-                + "wildcards."
+            "Host names to get certificates for, one certificate each. Default: the hosts of the listener's routes, "
+                + "except wildcards and names that are not public."
         ).example("[\"shop.example.org\"]"),
         .optional(
             "authority", .absolutePath,
-            "PEM file with the CA certificates for the directory. Must exist on every node. Default: the system's CA "
-                + "certificates."),
+            "PEM file with the CA certificates that verify the ACME server. Must exist on every node. "
+                + "Default: the system's CA certificates."),
         .optional(
-            "externalAccount", .externalAccount, "Account at the CA, if it requires one (external account binding)."),
+            "externalAccount", .externalAccount, "External account binding (EAB), for CAs that require it."),
         make: Value.init)
 }
 
 extension Schema where Value == ACMESettings.ExternalAccount {
     fileprivate static let externalAccount = object(
-        .required("id", .accountID, "Key identifier from the CA."),
-        .required("key", .absolutePath, "File with the HMAC key from the CA, in Base64url. Must exist on every node."),
+        .required("id", .accountID, "Key identifier issued by the CA."),
+        .required("key", .absolutePath, "File with the Base64url-encoded HMAC key issued by the CA. Must exist on every node."),
         make: Value.init)
 }
 
@@ -50,10 +50,10 @@ extension Schema where Value == String {
     }
 
     fileprivate static var directoryAddress: Schema {
-        let noun = "an address such as \"https://acme.example.org/directory\""
+        let noun = "a URL such as \"https://acme.example.org/directory\""
         return text(noun) { text throws(TextFault) in
             guard text.utf8.count <= 1024, let address = WebAddress(text), address.isSecure else {
-                throw TextFault(wrong: "\(quoted(text)) is not an https address", right: "use \(noun)")
+                throw TextFault(wrong: "\(quoted(text)) is not an https URL", right: "use \(noun)")
             }
             return "\(address)"
         }
@@ -67,7 +67,7 @@ extension Schema where Value == String {
                 let isWildcard = name.hasPrefix("*.")
                 throw TextFault(
                     wrong: "\(quoted(text)) is \(isWildcard ? "a wildcard" : "not a host name")",
-                    right: isWildcard ? "use certificates for wildcards" : "use \(noun)")
+                    right: isWildcard ? "list wildcard certificate files in certificates" : "use \(noun)")
             }
             return name
         }

@@ -43,7 +43,7 @@ extension Schema where Value == AccessLogOptions? {
     private static var to: Field<AccessLogWord> {
         .required(
             "to", .choice,
-            "Where the access log goes: \"off\", \"stdout\" or \"file\". After a log rotation, SIGUSR1 reopens the file."
+            "Destination of the access log. After rotating a log file, send SIGUSR1 to make gwnode reopen it."
         )
     }
 
@@ -56,13 +56,13 @@ extension Schema where Value == AccessLogOptions? {
     private static var fields: Field<[AccessLogField]> {
         .optional(
             "fields", .array(of: .choice.distinct { $0.rawValue }, count: 1...AccessLogField.allCases.count),
-            default: AccessLogField.allCases, "Fields of a \"json\" line, in this order.")
+            default: AccessLogField.allCases, "Fields to log with the \"json\" format, in this order.")
     }
 
     private static var successPercent: Field<Int> {
         .optional(
             "successPercent", .integer(0...100), default: 100,
-            "Percentage of successful requests (status below 400) to log, chosen at random. Errors and aborted requests are "
-                + "always logged.")
+            "Percentage of successful requests (status below 400) to log, sampled at random. "
+                + "Errors and aborted requests are always logged.")
     }
 }

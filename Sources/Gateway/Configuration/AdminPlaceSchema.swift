@@ -32,7 +32,7 @@ extension Schema where Value == AdminPlace {
             {
                 throw TextFault(
                     wrong: "the path of the socket has \(text.utf8.count - AdminPlace.unixPrefix.utf8.count) bytes",
-                    right: "use one of at most \(UnixSocket.longestPath)")
+                    right: "use a path of at most \(UnixSocket.longestPath) bytes")
             }
             throw TextFault(wrong: "\(quoted(text)) is not a valid admin API address", right: "use \(noun)")
         }
@@ -64,7 +64,7 @@ extension Schema where Value == UInt32 {
         let noun = "three octal digits such as \"660\""
         return text(noun, write: { quoted(String($0, radix: 8)) }) { text throws(TextFault) in
             guard text.utf8.count == 3, let mode = UInt32(text, radix: 8) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a mode", right: "use \(noun)")
+                throw TextFault(wrong: "\(quoted(text)) is not a file mode", right: "use \(noun)")
             }
             return mode
         }

@@ -27,7 +27,7 @@ extension Schema where Value == BackendEntry {
 
     /// The schema of a backend with a required weight, so that the operator cannot forget one.
     static let explicitlyWeightedBackend = entry(
-        .required("weight", .weight, "\(weightDocumentation) Required with an address."))
+        .required("weight", .weight, "\(weightDocumentation) Required unless service is set."))
 
     private static func entry(_ weight: Field<Int>) -> Schema {
         let addressed = object(.address, weight, .backup, make: made)
@@ -54,8 +54,8 @@ extension Schema where Value == BackendEntry {
     }
 
     private static let weightDocumentation =
-        "Share of requests, relative to the other backends; of a name, for each of its addresses. To send none, drain or "
-        + "disable the backend."
+        "Share of requests relative to the other backends. For a DNS name, each address gets this weight. "
+        + "To stop sending requests, drain or disable the backend."
 }
 
 extension Schema where Value == HostPort {
@@ -83,7 +83,7 @@ extension Schema where Value == String {
         return text(noun) { text throws(TextFault) in
             let labels = text.split(separator: ".", omittingEmptySubsequences: false)
             guard labels.count > 2, labels[..<2].allSatisfy({ $0.hasPrefix("_") }), isHostName(text[...]) else {
-                throw TextFault(wrong: "\(quoted(text)) is not the name of a service", right: "use \(noun)")
+                throw TextFault(wrong: "\(quoted(text)) is not an SRV service name", right: "use \(noun)")
             }
             return text.lowercased()
         }
@@ -94,7 +94,7 @@ extension Field where Value == HostPort {
     fileprivate static var address: Field {
         .required(
             "address", .backendAddress.distinct(),
-            "Address and port of the backend, or its DNS name and port. A name stands for all of its addresses.")
+            "IP address or DNS name of the backend, with its port. Each address of a DNS name becomes a backend.")
     }
 }
 
@@ -102,15 +102,15 @@ extension Field where Value == String {
     fileprivate static var service: Field {
         .required(
             "service", .serviceName.distinct(),
-            "DNS name of a service, instead of address. Its SRV records contain the ports and weights. Servers with a higher "
-                + "priority value are backups."
+            "SRV name to use instead of address. The SRV records supply the hosts, ports and weights. "
+                + "Records with the lowest priority value get the requests; the others are backups."
         ).since(.second)
     }
 }
 
 extension Field where Value == Bool {
     fileprivate static var backup: Field {
-        .optional("backup", .boolean, default: false, "Use this backend only if no other one is available.")
+        .optional("backup", .boolean, default: false, "Use this backend only if no regular backend is available.")
     }
 }
 

@@ -60,7 +60,7 @@ extension GatewayConfiguration {
     private func unownedNames(of listener: Listener, _ acme: ACMESettings) -> String? {
         let names = names(of: listener, acme)
         if names.isEmpty, acme.names.isEmpty {
-            return "no host of the routes is a public name, so there will be no certificate; add hosts, or set names"
+            return "no route has a public host name, so there will be no certificate; add hosts, or set names"
         }
         let unowned = acme.names.filter { !names.contains($0) }
         return unowned.isEmpty

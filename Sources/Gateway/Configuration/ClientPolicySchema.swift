@@ -9,12 +9,12 @@ extension Schema where Value == ClientPolicy {
             "Networks of trusted proxies in front of the gateway. Their forwarded headers are accepted and passed on."),
         .optional(
             "forwardedField", .choice, default: ForwardedField.xForwardedFor,
-            "Header that trusted proxies use for the client's address. The other one is removed, because clients can forge it."
+            "Header in which trusted proxies pass the client's address. The other one can be forged and is removed."
         ),
         .optional(
             "halfClose", .choice, default: HalfClose.abort,
-            "What to do when a client closes its side of the connection before the response. \"abort\": cancel the request. "
-                + "\"allow\": finish it."
+            "What to do if a client half-closes its connection before the response. \"abort\": cancel the request. "
+                + "\"allow\": complete the request and send the response."
         ).since(.second),
         make: ClientPolicy.init)
 }
@@ -28,7 +28,7 @@ extension Schema where Value == ClientLimits {
         ),
         .optional(
             "requestLineBytes", .size(256...HeadLimits.standardBytes), default: HeadLimits.standard.requestLineBytes,
-            "Maximum size of the request line, which limits the URL. Longer requests get 414. RFC 9112 recommends at least 8000."
+            "Maximum size of the request line, and so of the URL. Longer ones get 414. RFC 9112 advises at least 8000."
         ),
         .optional(
             "fields", .integer(16...HeadLimits.maximumFields).needing(.second, above: HeadLimits.standardFields),
@@ -43,11 +43,11 @@ extension Schema where Value == ClientLimits {
         .optional(
             "responseHeadBytes", .size(HeadLimits.standardBytes...HeadLimits.maximumBytes),
             default: HeadLimits.standardBytes,
-            "Maximum size of a response's status line and headers. Beyond it, clients get 502."
+            "Maximum size of a response's status line and headers. If a backend exceeds it, the client gets 502."
         ).since(.second),
         .optional(
             "responseFields", .integer(HeadLimits.standardFields...HeadLimits.maximumFields),
-            default: HeadLimits.standardFields, "Maximum number of response headers. Beyond it, clients get 502."
+            default: HeadLimits.standardFields, "Maximum number of response headers. If a backend exceeds it, the client gets 502."
         ).since(.second),
         make: { bytes, requestLineBytes, fields, bodyBytes, connectionsPerAddress, responseBytes, responseFields in
             ClientLimits(
@@ -57,18 +57,18 @@ extension Schema where Value == ClientLimits {
         }
     ).rule(
         at: "requestLineBytes", { $0.head.requestLineBytes <= $0.head.bytes },
-        wrong: "longer than the whole head", right: "use at most headBytes")
+        wrong: "larger than the limit for the whole head", right: "use at most headBytes")
 }
 
 extension Schema where Value == ClientTimeouts {
     fileprivate static let clientTimeouts = object(
-        time("head", upTo: .seconds(600), default: Value.standard.requestHead, "Time to receive the request headers."),
+        time("head", upTo: .seconds(600), default: Value.standard.requestHead, "Timeout for receiving the request headers, including the TLS handshake."),
         time(
             "body", upTo: .seconds(3600), default: Value.standard.requestBody,
             "Period over which minimumBytesPerSecond is measured for request bodies."),
         time(
             "keepAlive", upTo: .seconds(86_400), default: Value.standard.keepAlive,
-            "Time to keep an idle client connection open. Behind a load balancer, use more than its idle timeout."),
+            "How long an idle client connection stays open. Behind a load balancer, set it above that idle timeout."),
         time(
             "write", upTo: .seconds(3600), default: Value.standard.write,
             "Period over which minimumBytesPerSecond is measured for responses."),
@@ -77,7 +77,7 @@ extension Schema where Value == ClientTimeouts {
             "Idle timeout for WebSockets and other upgraded connections."),
         .optional(
             "minimumBytesPerSecond", .integer(0...1_000_000), default: Int(Value.standard.minimumRate),
-            "Minimum transfer rate for bodies. Only time spent waiting for the client counts."),
+            "Minimum transfer rate for request and response bodies. Only time spent waiting for the client counts."),
         make: { head, body, keepAlive, write, tunnel, rate in
             ClientTimeouts(
                 requestHead: head, requestBody: body, keepAlive: keepAlive, write: write, tunnel: tunnel,

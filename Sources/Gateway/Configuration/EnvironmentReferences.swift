@@ -54,8 +54,8 @@ package struct EnvironmentReferences {
             }
             if output.count > JSON5Parser.Limit.bytes {
                 report(
-                    at: offset, "the values make the file larger than \(JSON5Parser.Limit.bytes) bytes",
-                    "use shorter ones")
+                    at: offset, "the substituted values make the file larger than \(JSON5Parser.Limit.bytes) bytes",
+                    "use shorter values")
                 return
             }
         }
@@ -113,7 +113,7 @@ package struct EnvironmentReferences {
         case .boolean(let boolean): output += "\(boolean)".utf8
         case .null, .string, .array, .object, nil:
             report(
-                at: start, "the value of \(name) is not a number, true or false", "use quotes for text: \"${\(name)}\"")
+                at: start, "the value of \(name) is not a number, true or false", "put a string in quotes: \"${\(name)}\"")
         }
     }
 
@@ -125,7 +125,7 @@ package struct EnvironmentReferences {
         let name = source.bytes[offset...].prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") }
         offset = name.endIndex
         guard let first = name.first, !(0x30...0x39 ~= first), isNext("}") else {
-            report(at: start, "no variable name after ${", "write ${NAME}, or $${ for the text ${")
+            report(at: start, "no variable name after ${", "write ${NAME}, or $${ for a literal ${")
             return nil
         }
         offset += 1
@@ -133,7 +133,7 @@ package struct EnvironmentReferences {
         if let value = variable(text) { return (text, value) }
         report(
             at: start, "the environment variable \(text) is not set",
-            "set it, or write $${\(text)} for the text ${\(text)}")
+            "set it, or write $${\(text)} for a literal ${\(text)}")
         return nil
     }
 

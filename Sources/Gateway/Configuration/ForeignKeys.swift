@@ -12,49 +12,49 @@ enum ForeignKeys {
     /// The hints, indexed by the other gateway's key in lowercase without `_` and `-`.
     private static let table: [String: String] = {
         let answers: [(keys: [String], answer: String)] = [
-            (["files", "root", "static"], "gwnode serves no files; name an upstream that does"),
-            (["server", "servers", "frontend", "frontends", "entrypoints", "bind"], "ports are in listeners"),
-            (["location", "locations", "rules", "routers", "handle", "virtualhosts"], "paths are in routes"),
-            (["servername", "hostname", "hosts", "domains"], "a route names its host in host"),
-            (["prefix", "uri", "pathprefix", "match"], "a route names the beginning of its path in path"),
+            (["files", "root", "static"], "gwnode serves no files; route to an upstream that does"),
+            (["server", "servers", "frontend", "frontends", "entrypoints", "bind"], "configure ports in listeners"),
+            (["location", "locations", "rules", "routers", "handle", "virtualhosts"], "configure paths in routes"),
+            (["servername", "hostname", "hosts", "domains"], "set host on a route"),
+            (["prefix", "uri", "pathprefix", "match"], "set the path prefix in a route's path"),
             (
                 ["proxypass", "reverseproxy", "service", "cluster", "target", "backend", "usebackend"],
-                "a route names an upstream in upstream, and the upstream its servers in backends"
+                "set upstream on the route, and list the servers in the upstream's backends"
             ),
-            (["services", "clusters"], "groups of servers are in upstreams"),
-            (["targets", "loadassignment", "endpoints"], "an upstream's servers are in backends"),
-            (["loadbalancer", "balance", "lbpolicy", "strategy", "policy"], "how a backend is chosen is in algorithm"),
-            (["ip", "url"], "a backend's place is in address, as in 192.0.2.10:8080"),
+            (["services", "clusters"], "configure groups of servers in upstreams"),
+            (["targets", "loadassignment", "endpoints"], "list an upstream's servers in backends"),
+            (["loadbalancer", "balance", "lbpolicy", "strategy", "policy"], "configure load balancing in an upstream's algorithm"),
+            (["ip", "url"], "set a backend's address, such as 192.0.2.10:8080"),
             (
                 ["healthcheck", "healthchecks", "check", "httpchk"],
-                "an upstream's checks are in health, as in { type: \"http\", path: \"/health\" }"
+                "configure checks in an upstream's health, such as { type: \"http\", path: \"/health\" }"
             ),
-            (["ssl", "https", "sslcertificate", "certificate"], "HTTPS is in a listener's tls, with its certificates"),
-            (["listen"], "a listener has a port; the addresses of a node are in listen of its node file"),
+            (["ssl", "https", "sslcertificate", "certificate"], "configure HTTPS and certificates in a listener's tls"),
+            (["listen"], "set a listener's port; set a node's addresses in listen in its node file"),
             (
                 ["maxfails", "outlierdetection", "circuitbreaker", "passive"],
-                "how backends are left alone is in ejection"
+                "configure outlier detection in an upstream's ejection"
             ),
-            (["maxconn", "maxconnections"], "an upstream's are in limits; a node's in limits of its node file"),
+            (["maxconn", "maxconnections"], "set limits on an upstream, or in the node file for a whole node"),
             (
                 ["proxyreadtimeout", "readtimeout", "timeout", "connecttimeout", "proxyconnecttimeout"],
-                "how long a request waits is in timeouts of the upstream or the route"
+                "set timeouts on the upstream or the route"
             ),
-            (["stickysession", "stickiness", "sessionaffinity", "cookie"], "a client stays at its backend by sticky"),
-            (["realip", "setrealipfrom", "forwardedheaders"], "proxies in front are in clients, as trustedProxies"),
-            (["clientmaxbodysize", "maxbodysize"], "how much a client may send is in limits of clients"),
-            (["accesslog", "errorlog", "workerprocesses", "logging"], "it is set for each node, in its node file"),
+            (["stickysession", "stickiness", "sessionaffinity", "cookie"], "set sticky on an upstream"),
+            (["realip", "setrealipfrom", "forwardedheaders"], "list the proxies in clients.trustedProxies"),
+            (["clientmaxbodysize", "maxbodysize"], "set clients.limits.bodyBytes"),
+            (["accesslog", "errorlog", "workerprocesses", "logging"], "configure this per node, in the node file"),
             (
                 ["rewrite", "stripprefix", "strippath", "rewritetarget", "urlrewrite"],
-                "a route changes the path for its backends by rewrite"
+                "set rewrite on a route to change the path"
             ),
             (
                 ["headers", "addheader", "proxysetheader", "requestheader", "responseheader"],
-                "a route changes headers by requestHeaders and responseHeaders"
+                "set requestHeaders or responseHeaders on a route"
             ),
-            (["return", "fixedresponse", "directresponse"], "a route answers by itself with redirect or respond"),
-            (["whitelist", "ipwhitelist", "ipallowlist", "iprestriction"], "a route names clients in allow and deny"),
-            (["middlewares", "plugins", "filters"], "what several routes have in common is in policies"),
+            (["return", "fixedresponse", "directresponse"], "set redirect or respond on a route"),
+            (["whitelist", "ipwhitelist", "ipallowlist", "iprestriction"], "set allow or deny on a route"),
+            (["middlewares", "plugins", "filters"], "share settings between routes with policies"),
         ]
         return Dictionary(answers.flatMap { entry in entry.keys.map { ($0, entry.answer) } }) { first, _ in first }
     }()

@@ -17,18 +17,18 @@ extension GatewayConfiguration {
     package static let schema = Schema<GatewayConfiguration>.object(
         .optional(
             "virtualAddresses", .array(of: .virtualAddress, count: 0...Limit.virtualAddresses), default: [],
-            "Virtual addresses. The leader holds them; if it fails, another node takes over."),
+            "Virtual IP addresses of the cluster. The leader holds them; if it fails, another node takes them over."),
         .optional(
             "spreadVirtualAddresses", .boolean, default: false,
-            "Distribute the virtual addresses over all nodes, so that each carries traffic. Each address is still held by one "
-                + "node at a time. If a node fails, the leader takes its addresses."),
+            "Distribute the virtual addresses across the nodes so that each carries traffic. Each address is still "
+                + "held by one node at a time. If a node fails, the leader takes over its addresses."),
         .required(
             "listeners", .array(of: .listener, count: 1...Limit.listeners),
-            "Ports for clients, on the virtual addresses and on each node's own addresses."),
+            "Ports that serve clients, on the virtual addresses and on each node's own addresses."),
         .acme, .rateLimits, .authProviders, .policies, .routeDefaults,
         .required(
             "routes", .routes,
-            "Which requests go to which upstream. The most specific route wins; the order does not matter."),
+            "Rules that match requests and say how to serve them. The most specific route wins, in any order."),
         .upstreams,
         .optional(
             "clients", .clientPolicy, default: .standard, "Limits and timeouts for clients, and trusted proxies."),
@@ -50,11 +50,11 @@ extension GatewayConfiguration {
             gateway.listeners.allSatisfy { listener in
                 !gateway.listeners.contains { $0.name == listener.redirectTo && $0.tls == nil }
             }
-        }, wrong: "that listener has no tls", right: "use the name of a listener with tls"
+        }, wrong: "redirectTo names a listener that has no tls", right: "use the name of a listener with tls"
     ).rule(
         at: "routes", { $0.haveRoutesGrowingPauses },
         wrong: "a route's backoff is longer than maximumBackoff (one of them comes from its upstream)",
-        right: "use at most maximumBackoff"
+        right: "lower backoff, or raise maximumBackoff"
     ).rule(
         at: "routes", { $0.upstreams.count <= Limit.upstreams },
         wrong: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
@@ -72,14 +72,14 @@ extension GatewayConfiguration {
         right: "mirror to an upstream without it"
     ).rule(
         at: "routes", \.leaveRoutesTheRequestID, wrong: "a route changes the request ID header",
-        right: "use tracing instead"
+        right: "configure the header in tracing instead"
     ).rule(
-        at: "routes", \.haveRoutesOneConcurrentLimit, wrong: "a route has several limits with concurrent",
-        right: "use one of them"
+        at: "routes", \.haveRoutesOneConcurrentLimit, wrong: "a route has several rate limits that set concurrent",
+        right: "keep only one of them"
     ).rule(
         at: "routes", \.haveRoutesOneForwardProvider,
         wrong: "a route has several auth providers of the type \"forward\"",
-        right: "use one of them"
+        right: "keep only one of them"
     ).rule(
         at: "upstreams", \.isHedgingWithoutStickiness,
         wrong: "hedgeDelay and sticky cannot be combined", right: "remove one of them")
@@ -89,25 +89,25 @@ extension Schema where Value == IPAddress {
     fileprivate static var virtualAddress: Schema {
         ipAddress.distinct().rule(
             { !$0.isUnspecified && !$0.isMulticast },
-            wrong: "not an address that a host can have", right: "use a free unicast address of the network")
+            wrong: "not a unicast address", right: "use an unused unicast address on the nodes' network")
     }
 }
 
 extension Schema where Value == Listener {
     fileprivate static let listener = object(
-        .required("name", .name.distinct(), "Name of the listener, for node files and messages."),
+        .required("name", .name.distinct(), "Name of the listener, used in routes, node files and messages."),
         .required("port", .port.distinct(), "TCP port of the listener."),
         .optional("tls", .listenerTLS, "Serve HTTPS. Default: plain HTTP."),
         .optional(
             "redirectTo", .name.reference(to: "listeners[].name", "listener"),
-            "Name of a listener with tls. Redirects every request to HTTPS (status 308)."),
+            "Redirect every request to HTTPS (status 308) on the listener with this name, which must have tls."),
         .optional(
             "proxyProtocolFrom", .array(of: .proxyNetwork, count: 0...ClientPolicy.maximumTrustedProxies), default: [],
             "Networks of load balancers that send a PROXY header (version 1 or 2) with the client's address. "
-                + "Connections from elsewhere are refused. Default: no PROXY protocol."),
+                + "Connections from other addresses are reset. Default: no PROXY protocol."),
         .optional(
             "http2", .boolean,
-            "Serve HTTP/2. With tls, clients choose it in the handshake. Without tls, clients have to know that it is there. "
+            "Serve HTTP/2. With tls it is negotiated by ALPN; without tls, clients need prior knowledge (h2c). "
                 + "Default: true with tls, otherwise false."
         ).since(.second),
         make: Listener.init
@@ -121,8 +121,8 @@ extension Field where Value == ACMESettings? {
     fileprivate static var acme: Field {
         .optional(
             "acme", .acmeSettings,
-            "Instead of listeners: serve HTTPS on port 443 with certificates from an ACME server, and redirect port 80 to it. "
-                + "Same keys as in tls of a listener."
+            "Shorthand that replaces listeners: serve HTTPS on port 443 with ACME certificates, and redirect "
+                + "port 80 to it. Takes the same keys as a listener's tls.acme."
         ).since(.second).explainedElsewhere.example("{ email: \"ops@example.org\" }")
     }
 }
@@ -132,7 +132,7 @@ extension Field where Value == [String] {
         .optional(
             "policies", .array(of: RouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
             default: [],
-            "Named settings that several routes can use. Each has a name and any of "
+            "Named sets of route settings that routes can share. Each has a name and any of "
                 + RouteSettings.keys + "."
         ).since(.second).definingNames.explainedElsewhere.example("[{ name: \"api\", cors: true, retries: 0 }]")
     }
@@ -142,7 +142,7 @@ extension Field where Value == RouteSettings {
     fileprivate static var routeDefaults: Field {
         .optional(
             "routeDefaults", RouteSettings.defaultsSchema, default: .none,
-            "Default settings for all routes. The same keys as in policies, without name."
+            "Default settings for all routes. Takes the same keys as a policy, except name."
         ).since(.second).explainedElsewhere.example("{ securityHeaders: true }")
     }
 }

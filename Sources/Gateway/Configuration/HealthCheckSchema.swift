@@ -34,7 +34,7 @@ extension Schema where Value == HealthCheck? {
         .optional(
             "host", .hostField,
             "Host header of the request. Default: tls.serverName, otherwise the backend's DNS name or address."),
-        .optional("statuses", .statuses, default: standardProbe.statuses, "Status codes that mean healthy."),
+        .optional("statuses", .statuses, default: standardProbe.statuses, "Status codes that count as healthy."),
         make: { _, interval, timeout, rise, fall, path, host, statuses in
             let probe = HealthCheck.HTTPProbe(path: path, host: host, statuses: statuses)
             return HealthCheck(probe: .http(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
@@ -45,7 +45,7 @@ extension Schema where Value == HealthCheck? {
         kindField, interval, timeout, rise, fall,
         .optional(
             "service", .serviceOfCalls, default: "",
-            "Name of the gRPC service to ask for, such as \"shop.Orders\". Default: the server as a whole."),
+            "Name of the gRPC service to check, such as \"shop.Orders\". Default: the server as a whole."),
         make: { _, interval, timeout, rise, fall, service in
             let probe = HealthCheck.GRPCProbe(service: service)
             return HealthCheck(probe: .grpc(probe), interval: interval, timeout: timeout, rise: rise, fall: fall)
@@ -57,33 +57,33 @@ extension Schema where Value == HealthCheck? {
     private static var kindField: Field<HealthCheckKind> {
         .optional(
             "type", .choice, default: .tcp,
-            "Type of health check. \"tcp\": open a connection. \"http\": send a GET request. \"grpc\": call the gRPC health "
-                + "service. \"none\": no health checks."
+            "Type of health check. \"tcp\": open a connection. \"http\": send a GET request. "
+                + "\"grpc\": call the gRPC health service. \"none\": disable health checks."
         )
     }
 
     private static var interval: Field<Nanoseconds> {
         .optional(
             "interval", .duration(from: .milliseconds(50), to: .seconds(3600)), default: HealthCheck.standard.interval,
-            "Time between two health checks.")
+            "Time between the starts of two health checks.")
     }
 
     private static var timeout: Field<Nanoseconds> {
         .optional(
             "timeout", .duration(from: .milliseconds(10), to: .seconds(60)), default: HealthCheck.standard.timeout,
-            "Timeout of one health check. Not longer than interval.")
+            "Timeout for one health check. Must not exceed interval.")
     }
 
     private static var rise: Field<Int> {
         .optional(
             "rise", .integer(1...100), default: HealthCheck.standard.rise,
-            "Successful checks in a row before a backend that is down is marked up.")
+            "Number of consecutive successful checks that mark a backend up again.")
     }
 
     private static var fall: Field<Int> {
         .optional(
             "fall", .integer(1...100), default: HealthCheck.standard.fall,
-            "Failed checks in a row before a backend that is up is marked down.")
+            "Number of consecutive failed checks that mark a backend down.")
     }
 
     /// Returns a schema whose use requires the feature level, because older gwnode versions do not support it.

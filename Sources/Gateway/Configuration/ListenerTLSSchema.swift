@@ -5,24 +5,24 @@ extension Schema where Value == ListenerTLS {
     static let listenerTLS = object(
         .optional(
             "certificates", .array(of: .keyPair, count: 1...maximumCertificates), default: [],
-            "Certificates, chosen by the server name that the client asks for (SNI). The first one is the default. "
-                + "Required without acme."),
+            "Server certificates, selected by the name that the client sends (SNI). The first is the default. "
+                + "Required unless acme is set."),
         .optional(
             "acme", .acmeSettings,
-            "Get certificates from an ACME server such as Let's Encrypt, and renew them."
+            "Obtain and renew certificates automatically from an ACME server such as Let's Encrypt."
         ).since(.second).example("{ email: \"ops@example.org\" }"),
         .optional(
             "minimumVersion", .choice, default: TLSServerSettings.MinimumVersion.tls12, "Minimum TLS version."),
         .optional(
             "ciphers", .choice, default: TLSServerSettings.Profile.intermediate,
-            "Mozilla's cipher profile. \"modern\" allows only TLS 1.3."),
+            "Cipher suite profile, as defined by Mozilla. \"modern\" allows only TLS 1.3."),
         .optional(
             "unknownServerName", .choice, default: TLSServerSettings.UnknownName.firstCertificate,
-            "If no certificate matches the SNI name, or there is none: use the first certificate, or refuse the handshake."
+            "What to do if SNI is missing or matches no certificate: use the first one, or refuse the handshake."
         ),
         .optional(
             "clientCertificates", .clientCertificates,
-            "Client certificates (mutual TLS). Backends get the subject in X-Client-Certificate-Subject."),
+            "Verify client certificates (mutual TLS). Backends get the subject in X-Client-Certificate-Subject."),
         .optional(
             "sessionTickets", .boolean, default: true,
             "Allow session resumption with tickets, on any node. Ticket keys are replicated and rotated every 8 hours."
@@ -42,7 +42,7 @@ extension Schema where Value == ListenerTLS {
         right: "add certificates or acme"
     ).rule(
         at: "acme", { $0.settings.certificates.isEmpty || $0.acme?.names.isEmpty != true },
-        wrong: "with certificates, acme needs names", right: "list the names that none of the certificates has")
+        wrong: "acme needs names when certificates is also set", right: "list the names that the certificate files do not cover")
 
     private static var maximumCertificates: Int { 100 }
 }
@@ -61,7 +61,7 @@ extension Schema where Value == TLSServerSettings.KeyPair {
 extension Schema where Value == TLSServerSettings.ClientCertificates {
     fileprivate static let clientCertificates = object(
         .required(
-            "authority", .absolutePath, "PEM file with the CA certificates for clients. Must exist on every node."),
+            "authority", .absolutePath, "PEM file with the CA certificates that verify clients. Must exist on every node."),
         .required(
             "mode", .choice,
             "\"optional\": clients may send a certificate. \"required\": clients without one are refused."),
@@ -72,8 +72,8 @@ extension Schema where Value == ListenerTLS.StrictTransport {
     fileprivate static let strictTransport = object(
         .required(
             "maximumAge", .duration(from: Nanoseconds.seconds(1), to: Nanoseconds.seconds(63_072_000)),
-            "How long browsers remember it (max-age)."),
-        .optional("includeSubdomains", .boolean, default: false, "Apply it to subdomains too."),
+            "How long browsers remember the policy (max-age)."),
+        .optional("includeSubdomains", .boolean, default: false, "Apply the policy to subdomains too."),
         .optional("preload", .boolean, default: false, "Allow browser vendors to add the site to their preload lists."),
         make: Value.init)
 }

@@ -6,8 +6,8 @@ extension Schema where Value == NodeCertificateFiles {
     static let nodeCertificate = object(
         .required("authority", .filePath, "PEM file with the cluster's CA certificate."),
         .required(
-            "certificate", .filePath, "PEM file with this node's certificate. It must contain the cluster and node."),
-        .required("key", .filePath, "PEM file with its private key. It must not be world-readable."),
+            "certificate", .filePath, "PEM file with this node's certificate. It must name the cluster and this node."),
+        .required("key", .filePath, "PEM file with this node's private key. It must not be world-readable."),
         make: NodeCertificateFiles.init
     )
 }

@@ -37,59 +37,59 @@ extension NodeConfiguration {
         .required("node", .identity, "Identity of this node."),
         .required(
             "dataDirectory", .filePath,
-            "Directory for the node's data: log, snapshots and identity. Each node needs its own."),
+            "Directory for the node's Raft log, snapshots and identity. Each node needs its own."),
         .optional(
             "listen", .dictionary(of: .socketAddress.distinct(), maximumCount: GatewayConfiguration.Limit.listeners),
             default: [:],
-            "Addresses to listen on, by listener name. Default: all addresses of the machine."),
+            "Address and port to listen on for each listener, keyed by name. Default: all addresses of the machine."),
         .optional(
             "admin", .ownAdminEndpoint, default: standardAdmin,
             "Address of the admin API and dashboard."),
         adminSocketField,
         .optional(
             "adminToken", .filePath,
-            "File with the admin API token, mode 600. Use the same token on every node. An admin address that other machines "
-                + "can reach needs adminToken or adminTls."),
+            "File with the admin API token, with mode 600. Use the same token on every node. If other machines "
+                + "can reach the admin address, adminToken or adminTls is required."),
         .optional(
             "adminTls", .boolean, default: false,
-            "Serve the admin API over TLS 1.3 and require a client certificate of the cluster's CA: a "
-                + "node's or an operator's. Needs nodeCertificate. Use the same value on every node."),
+            "Serve the admin API over TLS 1.3 and require a node or operator certificate "
+                + "from the cluster's CA. Needs nodeCertificate. Use the same value on every node."),
         .required(
             "peers", .array(of: .peer, count: 1...maximumPeers),
             "All voters of the cluster, including this node. Use the same list on every node."),
         .optional(
             "join", .boolean, default: false,
-            "Set it on a node that joins a running cluster. The node waits for `gwnode members add`. "
+            "Join a running cluster instead of starting a new one. The node waits for `gwnode members add`. "
                 + "In peers, list this node and the current voters."),
         .optional(
             "nodeCertificate", .nodeCertificate,
-            "Use TLS 1.3 with client certificates between the nodes. "
+            "Use mutual TLS 1.3 between the nodes. "
                 + "`gwnode certificates` creates the files. Default: no encryption; the nodes trust their network."),
         encryptionKeyField,
         .optional(
             "virtualAddress", .virtualAddressProvider, default: .none, "How this node holds the virtual addresses."),
         .optional(
             "timing", .choice, default: TimingProfile.lan,
-            "Failure detection profile. \"lan\": the default. \"fast\": for real-time scheduling. \"calm\": costs half as much "
-                + "when idle. \"cautious\": for busy machines. \"wan\": for nodes at different sites."),
+            "Failure detection timing; use the same on every node. \"lan\": one network. \"fast\": needs real-time "
+                + "scheduling. \"calm\": mostly idle clusters. \"cautious\": busy machines. \"wan\": different sites."),
         moveTimeoutField, upgradeTimeoutField,
         .optional(
             "moveConnections", .boolean, default: true,
-            "Keep client connections open when virtual addresses move to another node or this process is killed. Needs "
-                + "CAP_NET_ADMIN and nf_tables. Otherwise, a planned move closes each connection after its next "
-                + "response."),
+            "Keep client connections open when virtual addresses move to another node or this process is killed. "
+                + "Needs CAP_NET_ADMIN and nf_tables. Otherwise, a planned move closes each connection after its "
+                + "next response."),
         .optional(
             "rebuildConnections", .boolean, default: true,
-            "Keep idle client connections open when a machine dies: the nodes tell each other about them. "
-                + "Needs moveConnections. Does not work for TLS."),
+            "Keep idle client connections open when a machine dies, by sharing their state with the other nodes. "
+                + "Needs moveConnections. Does not work for TLS connections."),
         .optional(
             "gatewayFile", .filePath,
-            "Gateway file for the first start. It is applied if the cluster has no configuration yet."),
+            "Initial gateway file. It is applied only if the cluster has no configuration yet."),
         .optional("workers", .integer(1...256), "Number of worker threads. Default: one per processor."),
         .optional(
             "engine", .choice, default: EngineChoice.auto,
             "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
-        .optional("limits", .nodeLimits, default: .standard, "Connection limits of this node."),
+        .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
         scalingHookField, nameServersField,
         .optional("logLevel", .choice, default: LogLevelWord.info, "Minimum level of log messages."),
@@ -134,29 +134,29 @@ extension NodeConfiguration {
         )
         .rule(
             at: "join", { !$0.join || $0.peers.count > 1 },
-            wrong: "no peer can tell this node about the cluster", right: "add the current voters to peers")
+            wrong: "peers lists no other node to join", right: "add the current voters to peers")
 
     private static let adminSocketField: Field<AdminSocketRights?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
 
     private static let scalingHookField: Field<ScalingHook?> = .optional(
         "scalingHook", .scalingHook,
-        "Program to start or stop backends for autoscaling. The leader runs it with the upstream, the wanted number of "
-            + "backends and the number of the decision as arguments. Use the same program on every node.")
+        "Program that starts or stops backends for autoscaling. The leader runs it with the upstream name, the "
+            + "desired backend count and the decision number as arguments. Use the same program on every node.")
 
     private static let encryptionKeyField: Field<String?> = .optional(
         "encryptionKey", .filePath,
-        "File with the key that encrypts private keys of ACME certificates in log, snapshots and backups. The first node "
-            + "creates it; with nodeCertificate the others get it from there, otherwise copy it to them. "
+        "File with the key that encrypts ACME private keys in the Raft log, snapshots and backups. The first node "
+            + "creates it. With nodeCertificate, the other nodes receive it automatically; otherwise, copy it to them. "
             + "Default: encryption.key in dataDirectory.")
 
     private static let nameServersField: Field<[SocketAddress]> = .optional(
         "nameServers", .array(of: .nameServer.distinct(), count: 0...8), default: [],
-        "Name servers for the DNS names of backends and nodes. Default: those of /etc/resolv.conf.")
+        "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
 
     private static let moveTimeoutField: Field<Nanoseconds> = .optional(
         "moveTimeout", .duration(from: .zero, to: longestMoveTimeout), default: standardMoveTimeout,
-        "Time for open requests to finish before a planned move of the virtual addresses.")
+        "Time that requests in flight get to finish before a planned move of the virtual addresses.")
 
     private static let upgradeTimeoutField: Field<Nanoseconds> = .optional(
         "upgradeTimeout", .duration(from: .zero, to: .seconds(86_400)), default: standardUpgradeTimeout,
@@ -165,7 +165,7 @@ extension NodeConfiguration {
 
     private static let logFormatField: Field<LogFormat> = .optional(
         "logFormat", .choice, default: LogFormat.text,
-        "Log format. \"logfmt\" and \"json\" are for log processors.")
+        "Format of log messages. \"logfmt\" and \"json\" are machine-readable.")
 
     private static let standardAdmin = AdminPlace.tcp(HostPort(host: "127.0.0.1", port: 8091))
 
@@ -202,8 +202,8 @@ extension NodeConfiguration {
 extension Schema where Value == NodeConfiguration.Identity {
     fileprivate static let identity = object(
         .required(
-            "id", .nodeID.reference(to: "peers[].id", "peer of id"),
-            "Id of this node. Never reuse the id of another node."),
+            "id", .nodeID.reference(to: "peers[].id", "peer with id"),
+            "Numeric ID of this node. Never reuse the ID of another node."),
         .required("name", .name, "Name of this node."),
         make: NodeConfiguration.Identity.init)
 }
@@ -220,10 +220,10 @@ extension Schema where Value == NodeConfiguration.ScalingHook {
 
 extension Schema where Value == NodeConfiguration.Peer {
     fileprivate static let peer = object(
-        .required("id", .nodeID.distinct(), "Id of the node."),
+        .required("id", .nodeID.distinct(), "Numeric ID of the node."),
         .required("name", .name.distinct(), "Name of the node."),
-        .required("raft", .hostPort.distinct(), "Address for traffic between the nodes. The node listens on it."),
-        .required("admin", .adminEndpoint.distinctAddress, "Address of its admin API."),
+        .required("raft", .hostPort.distinct(), "Address on which the node listens for traffic from the other nodes."),
+        .required("admin", .adminEndpoint.distinctAddress, "Address of the node's admin API."),
         make: NodeConfiguration.Peer.init
     ).rule(
         at: "admin", { .tcp($0.raft) != $0.admin }, wrong: "the same as the raft address", right: "use another port")

@@ -19,7 +19,7 @@ extension GatewayConfiguration {
             return nil
         }
         if isAmong(edits.remove) {
-            return "requestHeaders removes that header; let it pass, or count by something else"
+            return "requestHeaders removes that header; stop removing it, or count by something else"
         }
         if isAmong(behavior.foreignIdentityHeaders(of: authProviders)) {
             return "only an auth provider may set that header; add it to requestHeaders.keep"

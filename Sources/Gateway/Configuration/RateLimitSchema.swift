@@ -4,7 +4,7 @@ extension Field where Value == [RateLimit] {
     static var rateLimits: Field {
         .optional(
             "rateLimits", .array(of: .rateLimit, count: 0...GatewayConfiguration.Limit.rateLimits), default: [],
-            "Rate limits, for the rateLimits of routes. Each counts for the whole cluster."
+            "Rate limits that routes can list in rateLimits. Rates are counted across the whole cluster."
         ).since(.second).definingNames.example(
             "[{ name: \"per-client\", requests: 100, per: \"1m\", burst: 20, by: \"address\" }]")
     }
@@ -16,27 +16,27 @@ private let longestBurst = 100
 extension Schema where Value == RateLimit {
     fileprivate static let rateLimit = object(
         .required("name", .name.distinct(), "Name of the limit. Routes that use the same limit share its count."),
-        .optional("requests", Schema<Int>.integer(1...1_000_000), "Requests per time. Further ones get 429.")
+        .optional("requests", Schema<Int>.integer(1...1_000_000), "Number of requests allowed in each period (see per). Excess requests get 429.")
             .example("100"),
         .optional(
             "per", Schema<Nanoseconds>.duration(from: .seconds(1), to: .seconds(86_400)),
-            default: Nanoseconds.seconds(1), "The time for requests."
+            default: Nanoseconds.seconds(1), "Period to which requests applies."
         ).example("\"1m\""),
         .optional(
             "burst", Schema<Int>.integer(1...1_000_000),
-            "Requests that may come at once. Default: the value of requests."
+            "Number of requests that may arrive at once. Default: the value of requests."
         ).example("20"),
         .optional(
             "concurrent", Schema<Int>.integer(1...1_000_000),
-            "Maximum concurrent requests, for each node. Further ones get 429. Default: no limit."
+            "Maximum concurrent requests per node. Excess requests get 429. Default: no limit."
         ).example("5"),
         .optional(
             "by", Schema<RateLimit.Subject>.limitSubject, default: RateLimit.Subject.address,
-            "Whose requests count together: \"address\" (IPv6: /64), \"consumer\", \"route\", or \"header:NAME\". Clients without the "
-                + "header count by address."
+            "What to count requests by: \"address\" (a /64 for IPv6), \"consumer\", \"route\" or \"header:NAME\". "
+                + "Requests without a consumer or the header are counted by address."
         ).example("\"header:X-Tenant\""),
         .optional(
-            "dryRun", .boolean, default: false, "Count what would be refused, but refuse nothing."
+            "dryRun", .boolean, default: false, "Count the requests that exceed the limit, but do not reject them."
         ).example("true"),
         make: make
     ).rule(

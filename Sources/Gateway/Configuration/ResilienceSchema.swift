@@ -11,18 +11,18 @@ extension Schema where Value == RetryPolicy {
             "The delay doubles with each retry, up to this value."),
         .integer(
             "budgetPercent", 0...100, default: Value.standard.budget.percent,
-            "Retries allowed, in percent of all requests. Requests that never reached a backend do not count."),
+            "Retry budget as a percentage of all requests. Attempts that never reached a backend do not count."),
         .integer(
             "minimumPerSecond", 0...1000, default: Value.standard.budget.minimumPerSecond,
-            "Retries that are always allowed per second, whatever budgetPercent says."),
+            "Retries per second that are always allowed, regardless of budgetPercent."),
         .optional(
             "hedgeDelay", Schema<Nanoseconds>.duration(from: .zero, to: .seconds(60)),
-            "Send a GET or HEAD to a second backend too if there is no response after this time, and use the first response. "
-                + "Counts as a retry. \"0s\" or unset: off."),
+            "If a GET or HEAD has no response after this time, also send it to a second backend and use the "
+                + "first response. Counts against the retry budget. \"0s\" or unset: no hedging."),
         pause(
             "waitForBackend", upTo: .seconds(60), default: Value.standard.waitForBackend,
-            "Time that a request waits if no backend is reachable. Applies to the first 5 s of an outage. \"0s\": fail "
-                + "at once."
+            "How long a request waits if no backend is reachable. Applies to the first 5 s of an outage. "
+                + "\"0s\": fail immediately."
         ).since(.second),
         make: { statuses, calls, tryTimeout, backoff, maximumBackoff, percent, minimum, hedgeDelay, waitForBackend in
             RetryPolicy(
@@ -38,7 +38,7 @@ extension Schema where Value == RetryPolicy {
     private static var statuses: Field<StatusSet> {
         .optional(
             "statuses", .failureStatuses, default: Value.standard.statuses,
-            "Status codes that trigger a retry on another backend. Only for idempotent requests.")
+            "Status codes that trigger a retry on another backend. Applies only to idempotent requests.")
     }
 
     private static var callStatuses: Field<CallStatusSet> {
@@ -51,7 +51,7 @@ extension Schema where Value == RetryPolicy {
     private static var tryTimeout: Field<Nanoseconds?> {
         .optional(
             "tryTimeout", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(3600)),
-            "Timeout of one attempt. After it, the request is retried on another backend if possible. "
+            "Timeout for one attempt, after which the request is retried on another backend if possible. "
                 + "Default: timeouts.response.")
     }
 
@@ -66,15 +66,15 @@ extension Schema where Value == EjectionPolicy {
     static let ejection = object(
         .integer(
             "consecutiveFailures", 0...1000, default: Value.standard.consecutiveFailures,
-            "Failed requests in a row before a backend is ejected. Failures are timeouts, missing or invalid responses, and 5xx "
-                + "except 501 and 505. 0: off."),
+            "Number of consecutive failed requests that eject a backend. Failures are timeouts, missing or "
+                + "invalid responses, and 5xx except 501 and 505. 0: off."),
         .integer(
             "excessPercent", 0...100, default: Value.standard.excessPercent,
             "Eject a backend whose error rate is this many percentage points above that of the others. 0: off."
         ),
         .integer(
             "minimumRequests", 1...1_000_000, default: Value.standard.minimumRequests,
-            "Minimum requests per interval before a backend's error rate counts."),
+            "Minimum number of requests per interval for a backend's error rate to be evaluated."),
         time(
             "interval", from: .seconds(1), to: .seconds(3600), default: Value.standard.interval,
             "Period over which error rates are compared."),
@@ -87,7 +87,7 @@ extension Schema where Value == EjectionPolicy {
             "Maximum duration of an ejection."),
         .integer(
             "maximumPercent", 0...100, default: Value.standard.maximumPercent,
-            "Maximum percentage of backends ejected at the same time. One can always be ejected, but never the last. 0: off."
+            "Maximum percentage of backends ejected at once. One can always be ejected, but never the last. 0: off."
         ),
         make: { consecutive, excess, minimum, interval, time, maximumTime, maximumPercent in
             EjectionPolicy(
@@ -111,10 +111,10 @@ extension Schema where Value == LoadLimits {
         limit("requestsPerBackend", "Maximum concurrent requests per node to each backend. Default: no limit."),
         .integer(
             "queue", 0...100_000, default: Value.standard.queue,
-            "Maximum requests per node that wait for a free slot or a reachable backend. Further ones get 503."),
+            "Maximum requests per node that wait for a free slot or a reachable backend. Excess requests get 503."),
         Field<Nanoseconds>.optional(
             "queueTimeout", .duration(from: .milliseconds(10), to: .seconds(3600)),
-            default: Value.standard.queueTimeout, "Time that a request waits for a free slot before it gets 503."),
+            default: Value.standard.queueTimeout, "How long a request waits for a free slot before it gets 503."),
         make: { requests, requestsPerBackend, queue, queueTimeout in
             LoadLimits(
                 requests: requests, requestsPerBackend: requestsPerBackend, queue: queue, queueTimeout: queueTimeout)
@@ -129,7 +129,7 @@ extension Field where Value == Nanoseconds {
     static var slowStart: Field {
         .optional(
             "slowStart", .duration(from: .zero, to: .seconds(3600)), default: Nanoseconds.zero,
-            "Time over which a recovered or new backend's share of requests rises to normal. \"0s\": off.")
+            "Time over which a recovered or new backend's traffic ramps up to its full share. \"0s\": off.")
     }
 }
 

@@ -9,7 +9,7 @@ extension Schema where Value == RoutePolicy.Timeouts {
     private static func wait(_ key: String, upTo longest: Nanoseconds) -> Field<Nanoseconds?> {
         .optional(
             key, Schema<Nanoseconds>.duration(from: .milliseconds(10), to: longest),
-            "Default: the upstream's value.")
+            "Overrides the upstream's key of the same name. Default: the upstream's value.")
     }
 }
 
@@ -24,7 +24,7 @@ extension Schema where Value == RoutePolicy.Retries {
         pause("waitForBackend", from: .zero, to: .seconds(60)).since(.second),
         make: Value.init)
 
-    private static let same = "Default: the upstream's value."
+    private static let same = "Overrides the upstream's key of the same name. Default: the upstream's value."
 
     private static func pause(_ key: String, from least: Nanoseconds, to longest: Nanoseconds) -> Field<Nanoseconds?> {
         .optional(key, Schema<Nanoseconds>.duration(from: least, to: longest), same)

@@ -2,10 +2,10 @@ import Posix
 
 extension Schema where Value == ScalingPolicy {
     static let scaling: Schema = parts.rule(
-        { $0 != nil }, wrong: "it has no target, or two", right: "use one of requestsPerBackend and latency"
+        { $0 != nil }, wrong: "needs exactly one target", right: "set either requestsPerBackend or latency"
     )
     .map { $0! }
-    .rule(at: "maximum", { $0.minimum <= $0.maximum }, wrong: "fewer than minimum", right: "use at least minimum")
+    .rule(at: "maximum", { $0.minimum <= $0.maximum }, wrong: "less than minimum", right: "use at least minimum")
 
     private static let parts = Schema<ScalingPolicy?>.object(
         requestsPerBackend, latency, minimum, maximum, rise, fall, pause, make: policy)
@@ -26,11 +26,11 @@ extension Schema where Value == ScalingPolicy {
 
     private static let requestsPerBackend: Field<Int?> = .optional(
         "requestsPerBackend", .integer(1...100_000),
-        "Target for concurrent requests per backend, over all nodes.")
+        "Target number of concurrent requests per backend, summed over all nodes.")
 
     private static let latency: Field<Nanoseconds?> = .optional(
         "latency", .duration(from: .milliseconds(1), to: .seconds(600)),
-        "Alternative target: 90 % of the responses arrive within this time.")
+        "Target for the 90th percentile of response time. Use it instead of requestsPerBackend.")
 
     private static let minimum: Field<Int> = .optional(
         "minimum", .integer(0...ScalingPolicy.most), default: 1, "Minimum number of backends.")
@@ -48,11 +48,11 @@ extension Schema where Value == ScalingPolicy {
 
     private static let pause: Field<Nanoseconds> = .optional(
         "pause", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(15),
-        "Minimum time between two decisions. Use the time that a backend needs to start.")
+        "Minimum time between two scaling decisions. Set it to the time that a backend needs to start.")
 }
 
 extension Field where Value == ScalingPolicy? {
     static var scaling: Field {
-        .optional("scaling", .scaling, "Autoscaling: how many backends the load needs. Default: off.")
+        .optional("scaling", .scaling, "Autoscaling: derive the desired number of backends from the load. Default: off.")
     }
 }

@@ -10,7 +10,7 @@ enum StandardListeners {
             members.append(JSON5Member(implied: "listeners", listeners(acme)))
         } else {
             reader.inside(key: "acme") {
-                $0.report(at: acme.keyOffset, "there are listeners", "set it in tls of a listener")
+                $0.report(at: acme.keyOffset, "cannot be combined with listeners", "move it into a listener's tls")
             }
         }
         return JSON5Value(content: .object(members), offset: file.offset, end: file.end)

@@ -23,8 +23,8 @@ extension Schema where Value == StickySessions? {
     private static var secret: Field<String?> {
         .optional(
             "secret", Schema<String>.secretText,
-            "Key that hides backend addresses in the cookie. Changing it ends all sticky sessions. Default: the cluster "
-                + "generates one and keeps it."
+            "Secret that hides backend addresses in the cookie. Changing it ends all sticky sessions. "
+                + "Default: a secret that the cluster generates and stores."
         ).optional(since: .second)
     }
 
@@ -52,7 +52,7 @@ extension Schema where Value == StickySessions? {
 
 extension Schema where Value == String {
     fileprivate static var secretText: Schema {
-        let noun = "a text of 16 to 128 bytes"
+        let noun = "a string of 16 to 128 bytes"
         return text(noun) { text throws(TextFault) in
             guard 16...128 ~= text.utf8.count else {
                 throw TextFault(wrong: "found \(text.utf8.count) bytes", right: "use \(noun)")

@@ -4,14 +4,14 @@ extension Schema where Value == TracingPolicy {
     static let tracing = object(
         .optional(
             "requestId", .choice, default: TracingPolicy.RequestID.create,
-            "Request ID. \"create\": generate one, but accept those of trusted proxies. \"keep\": accept those of all clients. "
-                + "\"off\": leave the header unchanged."),
+            "Request ID handling. \"create\": generate an ID unless a trusted proxy sent one. "
+                + "\"keep\": accept IDs from all clients. \"off\": leave the header unchanged."),
         .optional(
             "requestIdField", .requestIDField, default: TracingPolicy.standard.requestIDField,
             "Header that carries the request ID."),
         .optional(
             "traceparent", .choice, default: TracingPolicy.Traceparent.pass,
-            "W3C Trace Context. \"pass\": forward valid headers. \"create\": also start a trace for requests without one. "
+            "W3C Trace Context. \"pass\": forward valid headers. \"create\": also start a trace if there is none. "
                 + "\"restart\": start a new trace unless the request comes from a trusted proxy."),
         .optional(
             "sampledPercent", .integer(0...100), default: TracingPolicy.standard.sampledPercent,
@@ -26,7 +26,7 @@ extension Schema where Value == TracingPolicy {
 
 extension Schema where Value == String {
     fileprivate static var requestIDField: Schema {
-        let noun = "a field name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
+        let noun = "a header name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
         return text(noun) { text throws(TextFault) in
             let bytes = Array(text.utf8)
             guard 1...64 ~= bytes.count, bytes.allSatisfy({ $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") }) else {

@@ -19,23 +19,23 @@ extension Schema where Value == Upstream {
 
     private static func upstream(of backend: Schema<BackendEntry>) -> Schema {
         object(
-            .required("name", .name.distinct(), "Name of the upstream, for routes, commands and messages."),
+            .required("name", .name.distinct(), "Name of the upstream, used in routes, commands and messages."),
             .optional(
                 "algorithm", .choice, default: BalancingAlgorithm.roundRobin,
                 "Load balancing algorithm. \"weighted\" is \"round-robin\" with a required weight for each backend."),
             .required(
                 "backends", .array(of: backend, count: 0...GatewayConfiguration.Limit.backendsPerUpstream),
-                "Servers of this upstream, by address or DNS name. Others can register themselves."),
-            .optional("health", .healthCheck, default: .standard, "Health checks."),
+                "Servers of this upstream, by address or DNS name. More can register through the admin API."),
+            .optional("health", .healthCheck, default: .standard, "Active health checks. A string is the path of an HTTP check."),
             .optional("timeouts", .upstreamTimeouts, default: .standard, "Timeouts for requests to the backends."),
             .optional(
                 "retries", .integer(0...10), default: Upstream.standardRetries,
-                "Maximum retries of a request on other backends."),
+                "Maximum number of times a failed request is retried."),
             .optional("retryPolicy", .retryPolicy, default: .standard, "When and how often requests are retried."),
             .optional(
                 "ejection", .ejection, default: .standard,
-                "When a backend that fails requests is taken out (outlier detection)."),
-            .optional("limits", .loadLimits, default: .standard, "Limits for concurrent requests."),
+                "Outlier detection: when to temporarily eject a backend that fails requests."),
+            .optional("limits", .loadLimits, default: .standard, "Limits on concurrent and queued requests."),
             .slowStart, .sticky, .scaling,
             .optional(
                 "proxyProtocol", Schema<ProxyHeaderVersion>.choice,
@@ -44,8 +44,8 @@ extension Schema where Value == Upstream {
             .upstreamTLS,
             Field.optional(
                 "protocol", .choice, default: BackendVersion.http1,
-                "HTTP version for the backends. \"http2\": HTTP/2, as gRPC needs it; requests share few connections. \"auto\": "
-                    + "HTTP/2 if the backend offers it in the TLS handshake, otherwise HTTP/1.1."
+                "HTTP version to use with backends. \"http2\" multiplexes requests and is required for gRPC. "
+                    + "\"auto\": HTTP/2 if the backend selects it through ALPN, otherwise HTTP/1.1."
             ).since(.second),
             make: Upstream.init
         ).rule(
@@ -59,16 +59,16 @@ extension Schema where Value == UpstreamTimeouts {
     fileprivate static let upstreamTimeouts = object(
         wait(
             "connect", upTo: .seconds(60), default: Value.standard.connect,
-            "Time to connect, including the TLS handshake."),
+            "Timeout for connecting, including the TLS handshake."),
         wait(
             "response", upTo: .seconds(3600), default: Value.standard.response,
-            "Time until the response headers arrive."),
+            "Timeout for the response headers, measured from the end of the request."),
         wait(
             "idle", upTo: .seconds(3600), default: Value.standard.idle,
-            "Maximum pause while a request or response body is transferred."),
+            "Maximum time without data while a request or response body is transferred."),
         wait(
             "keepAlive", upTo: .seconds(3600), default: Value.standard.keepAlive,
-            "How long an idle backend connection is kept. Use less than the backend's own timeout."),
+            "How long an idle backend connection stays open. Set it below the backend's own idle timeout."),
         total,
         make: { connect, response, idle, keepAlive, total in
             UpstreamTimeouts(connect: connect, response: response, idle: idle, keepAlive: keepAlive, total: total)
@@ -77,7 +77,7 @@ extension Schema where Value == UpstreamTimeouts {
     private static var total: Field<Nanoseconds?> {
         .optional(
             "total", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(86_400)),
-            "Time for the whole request, including retries. Default: no limit.")
+            "Timeout for the whole request, including retries. Default: no limit.")
     }
 
     private static func wait(

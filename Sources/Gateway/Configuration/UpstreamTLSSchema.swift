@@ -4,7 +4,7 @@ extension Field where Value == TLSClientSettings? {
     static var upstreamTLS: Field {
         .optional(
             "tls", Schema<TLSClientSettings>.upstreamTLS,
-            "Use TLS to the backends, also for health checks. Default: plain HTTP.")
+            "Connect to backends with TLS, including for health checks. Default: plain HTTP.")
     }
 }
 
@@ -16,8 +16,8 @@ extension Schema where Value == TLSClientSettings {
         ),
         .optional(
             "serverName", Schema<String>.serverName,
-            "Server name to send (SNI) and to expect in the backend's certificate. Default: the backend's DNS name. Without "
-                + "one, no SNI, and the certificate must match the backend's address."),
+            "Server name to send (SNI) and to expect in the backend's certificate. Default: the backend's DNS name. "
+                + "If it has none, no SNI is sent and the certificate must match its IP address."),
         .optional(
             "verify", .boolean, default: true,
             "Verify backend certificates. If false, traffic is encrypted but can be intercepted."),
@@ -29,5 +29,5 @@ extension Schema where Value == TLSClientSettings {
         make: TLSClientSettings.init
     ).rule(
         at: "authority", { $0.isVerified || $0.authority == nil }, wrong: "has no effect without verify",
-        right: "remove one of the two")
+        right: "remove authority, or set verify: true")
 }

@@ -41,8 +41,8 @@ extension Schema where Value == VirtualAddressProvider {
     private static var providerField: Field<ProviderWord> {
         .required(
             "provider", .choice,
-            "\"netlink\": add them to a network interface. \"exec\": run a command, for clouds. \"loopback\": 127.0.0.0/8, "
-                + "for tests on one machine. \"none\": this node holds none.")
+            "\"netlink\": add the addresses to a network interface. \"exec\": run a command, as clouds require. "
+                + "\"loopback\": use 127.0.0.0/8, for tests on one machine. \"none\": never hold an address.")
     }
 
     private static var command: Field<String> {
@@ -52,7 +52,7 @@ extension Schema where Value == VirtualAddressProvider {
     private static var timeout: Field<Nanoseconds> {
         .optional(
             "timeout", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(5),
-            "Time after which a call is killed.")
+            "Time after which the command is killed.")
     }
 
     private static var statusInterval: Field<Nanoseconds> {

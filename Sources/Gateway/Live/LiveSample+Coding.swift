@@ -29,7 +29,7 @@ extension LiveSample: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
-        guard span > .zero else { throw .invalid(what: "span of a sample", offset: offset) }
+        guard span > .zero else { throw .invalid(what: "sample duration", offset: offset) }
         requests = try reader.read()
         errors = try reader.read()
         bytesReceived = try reader.read()

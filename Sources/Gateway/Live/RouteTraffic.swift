@@ -95,7 +95,7 @@ extension RouteTraffic: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         let offset = reader.offset
         span = Nanoseconds(try reader.read())
-        guard span > .zero else { throw .invalid(what: "span of routes", offset: offset) }
+        guard span > .zero else { throw .invalid(what: "route sample duration", offset: offset) }
         routes = try reader.readList("busy routes", limit: Limit.routes)
     }
 

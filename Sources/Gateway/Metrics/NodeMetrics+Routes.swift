@@ -9,7 +9,7 @@ extension NodeMetrics {
         let routes = routes.filter { $0.measures.requestCount > 0 }.prefix(NodeMetrics.maximumRoutes)
         page.family(
             "gwnode_route_responses_total", .counter,
-            "Final responses by route and class of their status, whoever made them; 1xx being tunnels.",
+            "Final responses by route and status class, from a backend or the gateway; 1xx counts tunnels.",
             routes.flatMap { route in
                 route.measures.responses.enumerated().map { index, count in
                     .init(Double(count), ("route", route.label), ("class", "\(index + 1)xx"))
@@ -17,10 +17,10 @@ extension NodeMetrics {
             })
         page.family(
             "gwnode_route_abandoned_total", .counter,
-            "Requests that ended without a response, as their client had gone.",
+            "Requests that ended without a response because the client disconnected.",
             routes.map { .init(Double($0.measures.abandoned), ("route", $0.label)) })
         page.histograms(
-            "gwnode_route_request_duration_seconds", "From a request's head to the last byte of its response.",
+            "gwnode_route_request_duration_seconds", "Time from the request headers to the last byte of the response.",
             routes.map { ([("route", $0.label)], $0.measures.durations, $0.measures.duration) },
             bounds: RouteMeasures.bounds.map { "\($0.seconds)" })
     }

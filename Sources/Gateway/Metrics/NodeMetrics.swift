@@ -66,7 +66,7 @@ package struct NodeMetrics: Sendable {
     package var text: String {
         var page = MetricsText()
         page.family(
-            "gwnode_info", .gauge, "Which node of which cluster this is, and its version.",
+            "gwnode_info", .gauge, "The cluster, name and version of this node, as labels.",
             [.init(1, ("cluster", status.cluster), ("node", name), ("version", version))])
         write(requests: &page)
         write(beginnings: &page)
@@ -76,7 +76,7 @@ package struct NodeMetrics: Sendable {
         write(routes: &page)
         page.family(
             "gwnode_rate_limited_requests_total", .counter,
-            "Requests that a rate limit refused, or would have refused but for its dry run.",
+            "Requests that a rate limit rejected, or would have rejected if it were not a dry run.",
             rateLimits.map {
                 .init(Double($0.refused), ("limit", $0.limit.name), ("dry_run", "\($0.limit.isDryRun)"))
             })
@@ -94,7 +94,7 @@ package struct NodeMetrics: Sendable {
         }
         page.family(
             "gwnode_upstream_responses_total", .counter,
-            "Final responses by upstream and class of their status, 1xx being tunnels.",
+            "Final responses by upstream and status class; 1xx counts tunnels.",
             upstreams.flatMap { upstream in
                 upstream.measures.responses.enumerated().map { index, count in
                     .init(Double(count), ("upstream", upstream.name), ("class", "\(index + 1)xx"))
@@ -102,7 +102,7 @@ package struct NodeMetrics: Sendable {
             })
         page.family(
             "gwnode_upstream_failures_total", .counter,
-            "Requests that got no complete response of a backend, by the reason that the access log has too.",
+            "Requests that got no complete response from a backend, by the reason shown in the access log.",
             upstreams.flatMap { upstream in
                 FailureReason.allCases.filter { $0 != .noRoute }.map { reason in
                     .init(
@@ -112,34 +112,34 @@ package struct NodeMetrics: Sendable {
             })
         page.histograms(
             "gwnode_upstream_request_duration_seconds",
-            "From a request's head to the last byte of a backend's response, or until that was waited for in vain.",
+            "Time from the request headers to the last byte of the backend's response, or to the failure.",
             upstreams.map { ([("upstream", $0.name)], $0.measures.durations) })
-        family("gwnode_upstream_retries_total", "Attempts at a further backend.", \.retries)
+        family("gwnode_upstream_retries_total", "Retries of requests on another backend.", \.retries)
         family(
-            "gwnode_upstream_retries_refused_total", "Requests not repeated because the budget for that was spent.",
+            "gwnode_upstream_retries_refused_total", "Requests not retried because the retry budget was exhausted.",
             \.retriesRefused)
         family(
-            "gwnode_upstream_hedges_total", "Requests that a second backend got too, as the first was slow.", \.hedges)
-        family("gwnode_upstream_hedges_won_total", "Those whose answer came from the second backend.", \.hedgesWon)
+            "gwnode_upstream_hedges_total", "Hedged requests: sent to a second backend because the first was slow.", \.hedges)
+        family("gwnode_upstream_hedges_won_total", "Hedged requests whose response came from the second backend.", \.hedgesWon)
         page.family(
-            "gwnode_upstream_requests_waiting", .gauge, "Requests that wait for others to end.",
+            "gwnode_upstream_requests_waiting", .gauge, "Requests currently queued for the upstream.",
             upstreams.map { .init(Double($0.measures.waiting), ("upstream", $0.name)) })
         family(
-            "gwnode_upstream_requests_refused_total", "Requests that got 503 because too many waited.", \.refused)
+            "gwnode_upstream_requests_refused_total", "Requests that got 503 because the queue was full.", \.refused)
         family(
-            "gwnode_upstream_queue_timeouts_total", "Requests that got 503 because they waited too long.",
+            "gwnode_upstream_queue_timeouts_total", "Requests that got 503 because they timed out in the queue.",
             \.waitedTooLong)
         family(
-            "gwnode_upstream_abandoned_total", "Requests that ended without a response, as their client had gone.",
+            "gwnode_upstream_abandoned_total", "Requests that ended without a response because the client disconnected.",
             \.abandoned)
-        family("gwnode_upstream_received_bytes_total", "Bytes of requests that are over.", \.bytesReceived)
-        family("gwnode_upstream_sent_bytes_total", "Bytes of responses that are over.", \.bytesSent)
+        family("gwnode_upstream_received_bytes_total", "Bytes received from clients for finished requests.", \.bytesReceived)
+        family("gwnode_upstream_sent_bytes_total", "Bytes sent to clients for finished requests.", \.bytesSent)
     }
 
     private func write(backends page: inout MetricsText) {
         let document = status.document()
         page.family(
-            "gwnode_upstream_desired_backends", .gauge, "Backends that the load of the upstream asks for.",
+            "gwnode_upstream_desired_backends", .gauge, "Number of backends that autoscaling wants for the upstream.",
             document.upstreams.compactMap { upstream in
                 upstream.scaling?.desired.map { MetricsText.Sample(Double($0), ("upstream", upstream.name)) }
             })
@@ -166,10 +166,10 @@ package struct NodeMetrics: Sendable {
             samples(\.requests))
         page.family(
             "gwnode_backend_failures_total", .counter,
-            "Requests that got no response, none in time, an invalid one, or 5xx without 501 and 505.",
+            "Requests that got no response, timed out, or got an invalid response or a 5xx other than 501 and 505.",
             samples(\.failures))
         page.family(
-            "gwnode_backend_failure_reasons_total", .counter, "The same by the reason, as far as there were any.",
+            "gwnode_backend_failure_reasons_total", .counter, "Failed requests to the backend, by reason; reasons that never occurred are omitted.",
             counts.flatMap { key, count in
                 PassiveFailure.Kind.allCases.compactMap { kind in
                     guard let failures = count.failureKinds[kind], failures > 0 else { return nil }
@@ -179,16 +179,16 @@ package struct NodeMetrics: Sendable {
                 }
             })
         page.family(
-            "gwnode_backend_ejections_total", .counter, "How often this node ejected the backend for its answers.",
+            "gwnode_backend_ejections_total", .counter, "Times that this node's outlier detection ejected the backend.",
             samples(\.ejections))
         page.family(
-            "gwnode_backend_requests_active", .gauge, "Requests that this node has under way at the backend.",
+            "gwnode_backend_requests_active", .gauge, "Requests in flight from this node to the backend.",
             samples(\.activeRequests))
         page.family(
-            "gwnode_backend_ejected", .gauge, "1 while traffic itself has shown that the backend fails.",
+            "gwnode_backend_ejected", .gauge, "1 while this node avoids the backend because requests to it failed.",
             samples { $0.isPassedOver ? 1 : 0 })
         page.family(
-            "gwnode_backend_healthy", .gauge, "1 if the cluster takes the backend to be healthy.",
+            "gwnode_backend_healthy", .gauge, "1 if the cluster considers the backend healthy.",
             document.upstreams.flatMap { upstream in
                 upstream.backends.map { backend in
                     .init(backend.healthy ? 1 : 0, ("upstream", upstream.name), ("backend", backend.address))
@@ -214,9 +214,9 @@ package struct NodeMetrics: Sendable {
                     value(name).map { .init(Double($0), ("upstream", upstream), ("name", name.name)) }
                 })
         }
-        family("gwnode_name_addresses", "Backends that a DNS name stands for.") { $0.addresses.count }
-        family("gwnode_name_answer_age_seconds", "Since the last good answer of a name server.", \.ageSeconds)
-        family("gwnode_name_failing", "1 if the last look-up of a DNS name gave nothing.") { $0.problem == nil ? 0 : 1 }
+        family("gwnode_name_addresses", "Backend addresses that a DNS name resolves to.") { $0.addresses.count }
+        family("gwnode_name_answer_age_seconds", "Time since the last successful DNS response for the name.", \.ageSeconds)
+        family("gwnode_name_failing", "1 if the last lookup of a DNS name returned no addresses.") { $0.problem == nil ? 0 : 1 }
     }
 
     private func write(cluster page: inout MetricsText) {
@@ -226,39 +226,39 @@ package struct NodeMetrics: Sendable {
             (status.configuration?.virtualAddresses ?? []).map { address in
                 .init(held.contains(address) ? 1 : 0, ("address", address.description))
             })
-        page.gauge("gwnode_config_revision", "Revision of the configuration in force.", status.state.revision.number)
+        page.gauge("gwnode_config_revision", "Revision of the active configuration.", status.state.revision.number)
         let problems = status.judge().all
         page.family(
-            "gwnode_problems", .gauge, "What `gwnode status` calls wrong with the cluster, as this node sees it.",
+            "gwnode_problems", .gauge, "Problems that `gwnode status` reports on this node, by severity.",
             Problem.Severity.allCases.map { severity in
                 .init(Double(problems.count { $0.severity == severity }), ("severity", severity.word))
             })
         page.histograms(
-            "gwnode_raft_fsync_duration_seconds", "From the writing of a batch of the log until it was durable.",
+            "gwnode_raft_fsync_duration_seconds", "Time from writing a batch of Raft log entries until it is durable.",
             [([], syncs)])
         page.histograms(
-            "gwnode_raft_peer_round_trip_seconds", "From a heartbeat to its answer, while this node led.",
+            "gwnode_raft_peer_round_trip_seconds", "Heartbeat round-trip time to the peer while this node is the leader.",
             roundTrips.sorted { $0.key < $1.key }.map { ([("peer", name(of: $0.key))], $0.value) })
         guard let raft else { return }
         page.gauge(
             "gwnode_drained", "1 if this node is drained: it leads and holds virtual addresses only if no other can.",
             status.state.drained.contains(status.node) ? 1 : 0)
-        page.gauge("gwnode_raft_leader", "1 if this node leads.", raft.role == .leader ? 1 : 0)
+        page.gauge("gwnode_raft_leader", "1 if this node is the leader.", raft.role == .leader ? 1 : 0)
         page.gauge(
-            "gwnode_raft_leader_id", "The leader's id as this node knows it, 0 for none.", raft.leader?.number ?? 0)
-        page.gauge("gwnode_raft_quorum", "1 if a quorum is known to be there.", raft.hasQuorum ? 1 : 0)
-        page.gauge("gwnode_raft_term", "Term of this node.", raft.term.number)
+            "gwnode_raft_leader_id", "ID of the leader known to this node; 0 if there is none.", raft.leader?.number ?? 0)
+        page.gauge("gwnode_raft_quorum", "1 if this node knows that there is a quorum.", raft.hasQuorum ? 1 : 0)
+        page.gauge("gwnode_raft_term", "Current Raft term of this node.", raft.term.number)
         page.gauge(
-            "gwnode_raft_commit_index", "Through here the log is committed, as far as known.", raft.commit.number)
-        page.gauge("gwnode_raft_applied_index", "Through here the log is applied.", raft.applied.number)
-        page.gauge("gwnode_raft_durable_index", "Through here the log is on this node's disk.", raft.durable.number)
+            "gwnode_raft_commit_index", "Highest log index that this node knows to be committed.", raft.commit.number)
+        page.gauge("gwnode_raft_applied_index", "Highest log index applied on this node.", raft.applied.number)
+        page.gauge("gwnode_raft_durable_index", "Highest log index synced to this node's disk.", raft.durable.number)
         page.gauge(
-            "gwnode_raft_snapshot_index", "Through here the log is in the newest snapshot.", raft.snapshot.number)
+            "gwnode_raft_snapshot_index", "Highest log index included in the latest snapshot.", raft.snapshot.number)
         page.family(
-            "gwnode_raft_lease_seconds", .gauge, "For how long the leader's lease still lasts; 0 without one.",
+            "gwnode_raft_lease_seconds", .gauge, "Remaining time of the leader lease; 0 without a lease.",
             [.init(raft.lease.map { ($0.validUntil - status.now).seconds } ?? 0)])
         page.family(
-            "gwnode_raft_peer_connected", .gauge, "1 while a connection to the other node is open.",
+            "gwnode_raft_peer_connected", .gauge, "1 while a connection to the peer is open.",
             status.directory.members.filter { $0.id != status.node }.map { member in
                 .init(status.connected.contains(member.id) ? 1 : 0, ("peer", member.name))
             })
@@ -270,12 +270,12 @@ package struct NodeMetrics: Sendable {
 
     private func write(process page: inout MetricsText) {
         page.family(
-            "process_cpu_seconds_total", .counter, "Processor time used.", [.init(process.processorTime.seconds)])
-        page.gauge("process_resident_memory_bytes", "Memory in use.", process.residentBytes)
+            "process_cpu_seconds_total", .counter, "Total user and system CPU time, in seconds.", [.init(process.processorTime.seconds)])
+        page.gauge("process_resident_memory_bytes", "Resident memory size, in bytes.", process.residentBytes)
         page.gauge("process_open_fds", "Open file descriptors.", process.openDescriptors)
-        page.gauge("process_max_fds", "How many descriptors may be open.", process.maximumDescriptors)
+        page.gauge("process_max_fds", "Maximum number of open file descriptors.", process.maximumDescriptors)
         page.family(
-            "process_start_time_seconds", .gauge, "When the process began, in seconds since 1970.",
+            "process_start_time_seconds", .gauge, "Start time of the process, in seconds since the Unix epoch.",
             [.init(Double(process.startedAt.millisecondsSince1970) / 1000)])
     }
 }

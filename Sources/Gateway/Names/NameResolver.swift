@@ -186,9 +186,9 @@ package struct NameResolver: Sendable {
     /// Describes an RCODE. Only the codes that occur in practice have their own text.
     private static func word(for code: UInt16) -> String {
         switch code {
-        case 1: "it does not understand the question"
-        case 2: "it has no answer itself (SERVFAIL)"
-        case 5: "it refuses to answer (REFUSED)"
+        case 1: "it could not parse the query (FORMERR)"
+        case 2: "server failure (SERVFAIL)"
+        case 5: "query refused (REFUSED)"
         case _: "error \(code)"
         }
     }

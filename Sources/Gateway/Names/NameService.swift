@@ -78,7 +78,7 @@ package final class NameService: Sendable {
             }
             if isNews { changed() }
             do throws(SystemError) { try loop.wait() } catch {
-                return Log.error("names: backends' names are no longer looked up: \(error)")
+                return Log.error("names: DNS resolution of backends has stopped: \(error)")
             }
         }
     }

@@ -18,7 +18,7 @@ final class PlanMemory {
 
     /// - Parameter elements: Values of a trivial type, because the arena never releases references.
     func copy<Element>(_ elements: [Element]) -> UnsafeBufferPointer<Element> {
-        precondition(_isPOD(Element.self), "nobody lets go of references here")
+        precondition(_isPOD(Element.self), "the arena never releases references")
         if elements.isEmpty { return UnsafeBufferPointer(start: nil, count: 0) }
         let place = take(elements.count * MemoryLayout<Element>.stride)
         let copy = UnsafeMutableBufferPointer(

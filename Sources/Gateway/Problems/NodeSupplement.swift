@@ -94,7 +94,7 @@ package struct NodeSupplement: Equatable, Sendable {
         while reader.offset < bytes.count {
             let tag = try reader.read(UInt16.self)
             // Newer versions may append to an attribute, so trailing bytes are not an error.
-            var fact = BinaryReader(try reader.readBytes("fact \(tag)", limit: Self.factBytes))
+            var fact = BinaryReader(try reader.readBytes("attribute \(tag)", limit: Self.factBytes))
             switch Tag(rawValue: tag) {
             case .pid: pid = try fact.read()
             case .newestLevel: newestLevel = try fact.read()

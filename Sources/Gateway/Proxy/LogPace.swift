@@ -16,6 +16,6 @@ struct LogPace {
         }
         defer { untold = 0 }
         nextLine = now + Self.pause
-        return untold == 0 ? "" : "; \(untold) others since the last such line"
+        return untold == 0 ? "" : "; \(untold) similar messages suppressed"
     }
 }

@@ -40,7 +40,7 @@ package final class LoopbackProvider: VirtualIPProvider {
         guard address.isIPv4, address.isLoopback else {
             throw VirtualIPError(
                 "\(address) is not in 127.0.0.0/8",
-                cure: "use such an address with the loopback provider, or set virtualAddress.provider to netlink")
+                cure: "use an address in that range, or set virtualAddress.provider to netlink")
         }
         if !held.contains(address) { held.append(address) }
         let failures = openMissing(on: address)

@@ -41,7 +41,7 @@ package final class WorkerPool: Sendable {
     /// Starts the worker threads, and returns once all of them have initialized.
     package init(_ options: ProxyOptions, table: RoutingTable) throws(SystemError) {
         var handles: [WorkerHandle] = []
-        precondition(table.workers >= options.workers, "every worker has a place to count at")
+        precondition(table.workers >= options.workers, "the routing table needs counters for every worker")
         for index in 0..<options.workers { handles.append(try WorkerHandle(index: index)) }
         workers = handles
         desk = options.desk == nil ? nil : try WorkerHandle(index: options.workers)
@@ -96,7 +96,7 @@ package final class WorkerPool: Sendable {
 
     /// Makes the workers route new requests with `table`. In-flight requests keep their current table.
     package func publish(_ table: RoutingTable) {
-        precondition(table.workers >= workers.count, "every worker has a place to count at")
+        precondition(table.workers >= workers.count, "the routing table needs counters for every worker")
         tokenKeys.serve(table.issuers.values)
         post(.publish(table))
         desk?.post(.publish(table))
@@ -127,7 +127,7 @@ package final class WorkerPool: Sendable {
         _ address: SocketAddress, options: Socket.ListenOptions = []
     ) throws(SystemError) -> (ListenerID, SocketAddress) {
         guard let settings = state.withLock({ $0.plan.settings(at: address) }) else {
-            throw SystemError("listen on", "\(address): no certificate of its own can be used", code: ENOKEY)
+            throw SystemError("listen on", "\(address): the listener has no usable certificate", code: ENOKEY)
         }
         let (descriptors, bound) = try openSockets(address, options.union(.sharedPort))
         let id = state.withLock { state -> ListenerID? in

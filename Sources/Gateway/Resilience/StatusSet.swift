@@ -7,7 +7,7 @@ package struct StatusSet: Hashable, Sendable, ExpressibleByArrayLiteral {
     /// Creates a set from `statuses`, all of which must be within `range`.
     package init(_ statuses: [Int]) {
         for status in statuses {
-            precondition(StatusSet.range.contains(status), "a status of a server's error")
+            precondition(StatusSet.range.contains(status), "expected a 5xx status")
             let index = UInt64(status - 500)
             if index < 64 { low |= 1 << index } else { high |= 1 << (index - 64) }
         }

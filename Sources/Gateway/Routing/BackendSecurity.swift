@@ -35,6 +35,6 @@ package struct BackendSecurities: Sendable {
     /// - Parameter name: The backend's host name, if it has one.
     package func security(of upstream: Upstream, named name: String?) -> BackendSecurity {
         guard let settings = upstream.tls?.naming(name) else { return .plain }
-        return bySettings[settings] ?? .unusable("the files of its tls were not read yet")
+        return bySettings[settings] ?? .unusable("its TLS files have not been loaded yet")
     }
 }

@@ -43,7 +43,7 @@ struct TargetPlan {
     }
 
     private mutating func target(of name: String, _ policy: RoutePolicy) -> Int32 {
-        guard let upstream = upstreams[name] else { preconditionFailure("every route has its upstreams") }
+        guard let upstream = upstreams[name] else { preconditionFailure("a route names an unknown upstream") }
         if policy == .none { return upstream }
         let copy = Copy(upstream: upstream, policy: policy)
         if let place = places[copy] { return place }

@@ -51,7 +51,7 @@ package enum Refusal: Error, Equatable, Sendable, CustomStringConvertible {
         case .unknownUpstream(let name):
             "there is no upstream \(name)"
         case .staleTerm(let term, let current):
-            "term \(term) is over; the current one is \(current)"
+            "term \(term) has ended; the current term is \(current)"
         case .member(let refusal):
             refusal.description
         case .registration(let refusal):

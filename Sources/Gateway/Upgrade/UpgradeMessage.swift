@@ -89,7 +89,7 @@ package enum UpgradeMessage: Equatable, Sendable {
                     reader throws(DecodingFault) in
                     try reader.readBytes("received bytes", limit: DescriptorChannel.bytes)
                 })
-        default: throw .invalid(what: "kind of message", offset: 1)
+        default: throw .invalid(what: "message kind", offset: 1)
         }
         try reader.finish()
     }

@@ -32,15 +32,15 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// nil if it can.
     package func obstacle(for own: UpgradeOffer) -> String? {
         for setting in fixed where !own.fixed.contains(setting) {
-            return "the node file has another \(setting.name) than the running node (\(setting.value)), which takes a "
+            return "\(setting.name) in the node file differs from the running node (\(setting.value)), which needs a "
                 + "restart: drain the node, then restart it"
         }
         if own.workers < workers {
-            return "there would be \(own.workers) workers instead of \(workers), and each of them has a share of the "
-                + "waiting connections: drain the node, then restart it"
+            return "there would be \(own.workers) workers instead of \(workers), but each worker holds a share of the "
+                + "pending connections: drain the node, then restart it"
         }
         if guardVersion != 0 && guardVersion != GuardOrder.version {
-            return "this version needs another guard of the virtual addresses than the one that runs: drain the node, "
+            return "this version is incompatible with the running guard of the virtual addresses: drain the node, "
                 + "then restart it"
         }
         return nil

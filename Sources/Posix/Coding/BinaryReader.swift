@@ -13,7 +13,7 @@ package struct BinaryReader {
         self.bytes = bytes
         offset = range?.lowerBound ?? 0
         end = range?.upperBound ?? bytes.count
-        precondition(offset >= 0 && end <= bytes.count, "the range lies within the bytes")
+        precondition(offset >= 0 && end <= bytes.count, "range out of bounds")
     }
 
     package var remaining: Int { end - offset }

@@ -26,12 +26,12 @@ package enum DecodingFault: Error, Equatable, Sendable, CustomStringConvertible 
         switch self {
         case .unknownVersion(let version): "format version \(version) is unknown to this version of gwnode"
         case .unknownLevel(let level): "feature level \(level) is unknown to this version of gwnode"
-        case .truncated: "ends too early"
+        case .truncated: "unexpected end of data"
         case .invalid(let what, _): "invalid \(what)"
         case .unexpected(_, let expected): "expected \(expected)"
         case .tooLong(let what, let limit, _): "\(what) of more than \(limit) bytes"
         case .tooMany(let what, let limit, _): "more than \(limit) \(what)"
-        case .trailingBytes: "goes on after its end"
+        case .trailingBytes: "unexpected trailing data"
         }
     }
 

@@ -256,7 +256,7 @@ package final class RepairedSocket {
                     Glibc.send(raw, bytes.baseAddress!, min(bytes.count, piece), Int32(MSG_NOSIGNAL))
                 }
             }
-            guard count > 0 else { throw SystemError("restore a connection's bytes") }
+            guard count > 0 else { throw SystemError("restore a connection's queues") }
             rest = rest.dropFirst(count)
         }
     }

@@ -6,7 +6,7 @@ package enum Checksum {
     /// produce a matching checksum.
     package static func of(_ bytes: [UInt8], in range: Range<Int>? = nil, seed: UInt32 = 0) -> UInt32 {
         let range = range ?? 0..<bytes.count
-        precondition(range.upperBound <= bytes.count, "the range lies within the bytes")
+        precondition(range.upperBound <= bytes.count, "range out of bounds")
         return bytes.withUnsafeBytes { buffer in
             guard let base = buffer.baseAddress else { return clinux_crc32c(seed, nil, 0) }
             return clinux_crc32c(seed, base + range.lowerBound, range.count)

@@ -199,12 +199,12 @@ package struct Raft: Hashable, Sendable {
     /// A description of the first violated invariant of the core's state, or nil if all hold. Debug builds and tests
     /// assert this, and the simulator checks it after every event.
     package var brokenInvariant: StaticString? {
-        if term < log.last.term { return "an entry of a later term" }
-        if applied < log.base.index { return "compacted what is not applied" }
-        if applied > handedOut || handedOut > commit { return "applied what is not committed" }
-        if commit > log.last.index { return "committed what is not in the log" }
-        if (leader == id) != (leadership != nil) { return "leads, or not" }
-        if leadership != nil, campaign != nil { return "campaigns while it leads" }
+        if term < log.last.term { return "the log has an entry from a future term" }
+        if applied < log.base.index { return "unapplied entries were compacted" }
+        if applied > handedOut || handedOut > commit { return "uncommitted entries were applied" }
+        if commit > log.last.index { return "the commit index is beyond the log" }
+        if (leader == id) != (leadership != nil) { return "leader and leadership disagree" }
+        if leadership != nil, campaign != nil { return "a leader is campaigning" }
         if role == .leader || role == .candidate, hardState.vote != id { return "has not voted for itself" }
         return nil
     }

@@ -148,12 +148,12 @@ package enum MembershipRefusal: Error, Equatable, Sendable, CustomStringConverti
 
     package var description: String {
         switch self {
-        case .notLeader: "this node does not lead"
-        case .changeUnderWay: "another change of the members is not finished"
-        case .alreadyMember: "it is a member already"
-        case .notMember: "it is no member"
-        case .tooManyMembers: "the cluster has as many members as it can have"
-        case .notCaughtUp: "its log is not complete yet"
+        case .notLeader: "this node is not the leader"
+        case .changeUnderWay: "another membership change is in progress"
+        case .alreadyMember: "it is already a member"
+        case .notMember: "it is not a member"
+        case .tooManyMembers: "the cluster has reached its maximum number of members"
+        case .notCaughtUp: "its log has not caught up yet"
         case .lastVoter: "it is the last voter"
         }
     }
@@ -167,9 +167,9 @@ package enum TransferRefusal: Error, Equatable, Sendable, CustomStringConvertibl
 
     package var description: String {
         switch self {
-        case .notLeader: "this node does not lead"
-        case .alreadyUnderWay: "it is being handed over already"
-        case .noTarget: "there is no voter to take it"
+        case .notLeader: "this node is not the leader"
+        case .alreadyUnderWay: "a handover is already in progress"
+        case .noTarget: "there is no voter to hand over to"
         }
     }
 }

@@ -78,8 +78,8 @@ struct Complaints {
         Complaint(
             subject: "\(Complaint.prefix)term of node \(node)",
             what:
-                "node \(node) claims term \(claimed), but the cluster is in term \(term); remove it, and "
-                + "let it join with an empty data directory under a new id",
+                "node \(node) claims term \(claimed), but the cluster is in term \(term); remove it and "
+                + "add it again with a new id and an empty data directory",
             effect: "the other nodes ignore it")
     }
 
@@ -120,10 +120,10 @@ struct Complaints {
         return Complaint(
             subject: "\(Complaint.prefix)entries",
             what:
-                "\(names) \(stuck.count == 1 ? "answers, but takes" : "answer, but take") no changes; if the disk there has "
-                + "room, large packets are lost on the way: compare the MTU of the nodes' interfaces",
+                "\(names) \(stuck.count == 1 ? "responds but accepts" : "respond but accept") no changes; "
+                + "unless the disk is full, large packets are being lost: compare the nodes' MTUs",
             effect: isBlocked
-                ? "all changes fail" : "changes succeed without it, but the cluster tolerates one failure less",
+                ? "all changes fail" : "changes succeed without it, but the cluster tolerates one fewer failure",
             command: "ping -M do -s 1472 ADDRESS")
     }
 }

@@ -319,7 +319,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         for id in reads.takeDue(at: now, again: readAgainAt) { raft.read(id, at: now) }
         if let waited = writes.noticeStall(at: now) {
             Log.warning(
-                "raft: a disk write has taken \(waited) so far; this node gives up leadership",
+                "raft: a disk write has taken \(waited) so far; this node is stepping down",
                 [.event("disk-stalled")])
             raft.stepDown(at: now)
         }

@@ -42,8 +42,8 @@ struct NodeResources: ~Copyable, Sendable {
         }
         if let end = recovered.tornAt {
             Log.warning(
-                "raft: \(options.dataDirectory): cut off an unfinished write at byte \(end) of the newest log segment; "
-                    + "nobody had been told that it was done")
+                "raft: \(options.dataDirectory): discarded a torn write at byte \(end) of the newest log segment; "
+                    + "it had never been acknowledged")
         }
         let (starts, memory) = try translating(RaftNodeError.storage) { () throws(StorageError) in
             (

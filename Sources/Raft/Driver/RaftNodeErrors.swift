@@ -25,7 +25,7 @@ package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible 
             "cannot read entry \(index) of the log: \(failure). It was not skipped, and nothing was changed; start the "
                 + "newest version of gwnode that any node runs"
         case .certificate(let failure): "\(failure)"
-        case .removed: "the other nodes say that it was removed from the cluster"
+        case .removed: "the other nodes report that it was removed from the cluster"
         }
     }
 }

@@ -77,14 +77,14 @@ extension ConsensusLoop {
     /// unreadable.
     private func restore(_ snapshot: Snapshot) {
         do throws(RestoreFailure) {
-            guard complaints.hasRoom(for: snapshot) else { throw RestoreFailure("there is no room for it on the disk") }
+            guard complaints.hasRoom(for: snapshot) else { throw RestoreFailure("there is not enough disk space for it") }
             try host.restore(snapshot.state, through: snapshot.index)
         } catch {
             complaints.note(refused: snapshot, "\(error)")
             return raft.refused(snapshot, at: now)
         }
         Log.info(
-            "raft: took over a snapshot through index \(snapshot.index) of \(snapshot.state.count) bytes",
+            "raft: installed a snapshot through index \(snapshot.index) (\(snapshot.state.count) bytes)",
             [.event("snapshot-installed"), .index(snapshot.index.number), .bytes(snapshot.state.count)])
         raft.restored(snapshot, at: now)
         proposals.restored()

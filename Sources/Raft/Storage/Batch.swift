@@ -139,7 +139,7 @@ enum Batch {
                 throw .unexpected(at: body - recordOverhead, expected: "a record that ends within its batch")
             }
             guard checksum == Checksum.of(bytes, in: body..<body + length, seed: key) else {
-                throw .unexpected(at: body, expected: "a record with the checksum it was written with")
+                throw .unexpected(at: body, expected: "a record that matches its checksum")
             }
             var inner = BinaryReader(bytes, in: body..<body + length)
             records.append(try inner.readLogRecord())

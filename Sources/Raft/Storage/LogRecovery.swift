@@ -56,7 +56,7 @@ struct LogRecovery {
         guard header.previousEnd == UInt64(end), header.firstSequence == nextSequence else {
             throw .unexpected(
                 at: 28,
-                expected: "that \(path(previous.number)), which can be read up to byte \(end), went on to byte "
+                expected: "\(path(previous.number)), which is readable up to byte \(end), to extend to byte "
                     + "\(header.previousEnd)")
         }
         segments.append(Segment(number: number, reach: .zero))

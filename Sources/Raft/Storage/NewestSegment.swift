@@ -31,7 +31,7 @@ struct NewestSegment {
     /// Reads the marker file, and reports a missing or unreadable file as a decoding error.
     private static func contents<D: Disk>(of path: String, _ disk: D) throws(DecodingFault) -> [UInt8] {
         do throws(SystemError) { return try disk.contents(of: path) } catch {
-            throw .unexpected(at: 0, expected: "a file that can be read, not: \(error)")
+            throw .unexpected(at: 0, expected: "a readable file (\(error))")
         }
     }
 }

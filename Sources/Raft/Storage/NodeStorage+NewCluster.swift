@@ -36,7 +36,7 @@ extension NodeStorage {
         if let present = names.filter({ $0 != DirectoryLock.fileName }).min() {
             throw .mismatch(
                 directory: directory,
-                problem: "is not empty (there is '\(present)'); stop the node and move what is there away")
+                problem: "is not empty (it contains '\(present)'); stop the node and move the contents away")
         }
     }
 

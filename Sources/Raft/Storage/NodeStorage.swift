@@ -191,7 +191,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         case .missing(let index):
             throw .damaged(
                 file: "\(directory)/snapshots", offset: 0,
-                problem: "the log begins at entry \(index), but no snapshot holds what was before it")
+                problem: "the log starts at entry \(index), but no snapshot covers the earlier entries")
         }
     }
 
@@ -225,7 +225,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
                 directory: directory,
                 problem:
                     "holds a log but no file '\(NodeIdentity.fileName)'; restore that file, or empty the directory "
-                    + "and let the node join anew")
+                    + "and let the node rejoin")
         }
         let identity = NodeIdentity(
             cluster: owner.cluster, node: owner.node, incarnation: owner.newIncarnation, created: owner.created,

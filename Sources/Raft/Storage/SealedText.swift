@@ -32,12 +32,12 @@ package struct SealedText: Sendable {
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.count >= 3, lines.removeLast().isEmpty, lines[0] == title else {
-            throw .unexpected(at: 0, expected: "the line '\(title)' and more lines after it")
+            throw .unexpected(at: 0, expected: "the line '\(title)' followed by more lines")
         }
         let last = lines.removeLast()
         let body = bytes.count - last.utf8.count - 1
         guard last == "checksum \(checksum(of: Array(bytes[..<body])))" else {
-            throw .unexpected(at: body, expected: "the checksum of the lines before")
+            throw .unexpected(at: body, expected: "the checksum of the preceding lines")
         }
         var result = SealedText(title: title, lines: [])
         for line in lines.dropFirst() {

@@ -49,7 +49,7 @@ enum SnapshotFile {
         }
         let start = reader.offset
         guard checksum == Checksum.of(bytes, in: start..<bytes.count) else {
-            throw .unexpected(at: start, expected: "a state with the checksum it was written with")
+            throw .unexpected(at: start, expected: "a state that matches its checksum")
         }
         snapshot.state = try reader.readRaw(reader.remaining)
         return snapshot

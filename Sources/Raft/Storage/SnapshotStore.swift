@@ -31,7 +31,7 @@ package struct SnapshotStore<D: Disk>: Sendable {
         do throws(DecodingFault) {
             let snapshot = try SnapshotFile.decode(bytes, incarnation: incarnation)
             guard snapshot.index == newest else {
-                throw .unexpected(at: 20, expected: "index \(newest), as the file's name says")
+                throw .unexpected(at: 20, expected: "index \(newest), as in the file name")
             }
             return snapshot
         } catch {

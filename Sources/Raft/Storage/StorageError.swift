@@ -17,8 +17,8 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         case .system(let error):
             "storage: \(error); \(error.cure)"
         case .damaged(let file, let offset, let problem):
-            "\(file): damaged at byte \(offset): \(problem). Nothing was changed; remove this node from the cluster, and let "
-                + "it join with an empty data directory under a new id"
+            "\(file): damaged at byte \(offset): \(problem). Nothing was changed; remove this node and "
+                + "add it again with a new id and an empty data directory"
         case .mismatch(let directory, let problem):
             "\(directory): \(problem)"
         case .inUse(let directory, let process):

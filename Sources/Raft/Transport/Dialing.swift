@@ -96,7 +96,7 @@ extension Transport {
     func welcomed(_ connection: Connection, by welcome: Welcome, as peer: NodeID, _ lane: Message.Lane, at now: Instant)
     {
         guard welcome.from == peer else {
-            return refuse(connection, "node \(welcome.from) answers there, expected node \(peer)", at: now)
+            return refuse(connection, "found node \(welcome.from) at that address, expected node \(peer)", at: now)
         }
         guard knows(peer, welcome.incarnation) else {
             return refuse(connection, Self.strangerReason(peer), at: now)
@@ -136,13 +136,13 @@ extension Transport {
     }
 
     static func strangerReason(_ peer: NodeID) -> String {
-        "node \(peer) has another data directory than the one first met under this id, so it may have lost votes and "
+        "node \(peer) has a different data directory than when it first connected, so it may have lost votes and "
             + "entries; \(cure)"
     }
 
     static func setBackReason(_ peer: NodeID) -> String {
-        "the data directory of node \(peer) was set back to an older copy, so it has lost votes and entries; \(cure)"
+        "the data directory of node \(peer) was rolled back to an older copy, so it lost votes and entries; \(cure)"
     }
 
-    private static let cure = "remove it from the cluster, and let it join with an empty data directory under a new id"
+    private static let cure = "remove it from the cluster and add it again with a new id and an empty data directory"
 }

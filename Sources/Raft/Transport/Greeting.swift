@@ -112,7 +112,7 @@ extension FrameBody {
 extension BinaryReader {
     fileprivate mutating func readHello() throws(DecodingFault) -> Hello {
         guard try read(UInt64.self) == Hello.magic else {
-            throw .unexpected(at: offset - 8, expected: "the greeting of a gwnode")
+            throw .unexpected(at: offset - 8, expected: "a gwnode handshake")
         }
         let version = try read(UInt16.self)
         // Only the magic number and the version are fixed across protocol versions. The remaining fields may differ.

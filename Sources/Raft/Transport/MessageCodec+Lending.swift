@@ -42,10 +42,10 @@ extension BinaryReader {
     }
 
     mutating func readStatement() throws(DecodingFault) -> BorrowerStatement? {
-        guard try readFlag("statement") else { return nil }
+        guard try readFlag("borrower report") else { return nil }
         return BorrowerStatement(
             stamp: try readBorrowerStamp(), isWilling: try readFlag("willingness"), returned: try readRights(),
-            settled: try read(upTo: CodingLimit.largestNumber, "a round of heartbeats"),
+            settled: try read(upTo: CodingLimit.largestNumber, "a heartbeat round"),
             pauses: try readFlag("pause"))
     }
 
@@ -58,7 +58,7 @@ extension BinaryReader {
     private mutating func readRights() throws(DecodingFault) -> [Right] {
         let count = Int(try read(UInt32.self))
         guard count <= WireLimit.rights else {
-            throw .unexpected(at: offset - 4, expected: "at most \(WireLimit.rights) rights")
+            throw .unexpected(at: offset - 4, expected: "at most \(WireLimit.rights) resources")
         }
         var rights: [Right] = []
         for _ in 0..<count { rights.append(Right(high: try read(UInt64.self), low: try read(UInt64.self))) }

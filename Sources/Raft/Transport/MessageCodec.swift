@@ -243,7 +243,7 @@ extension BinaryReader {
             let start = offset
             let entry = try readEntry()
             guard entry.index == last.index.next, last.term <= entry.term, entry.term <= term else {
-                throw .unexpected(at: start, expected: "an entry that follows on \(last) in term \(term) or before")
+                throw .unexpected(at: start, expected: "an entry that follows \(last) in term \(term) or before")
             }
             last = LogPosition(term: entry.term, index: entry.index)
             entries.append(entry)
@@ -280,7 +280,7 @@ extension BinaryReader {
 
     private mutating func readStamp() throws(DecodingFault) -> HeartbeatStamp {
         HeartbeatStamp(
-            round: try read(upTo: CodingLimit.largestNumber, "a round of heartbeats"),
+            round: try read(upTo: CodingLimit.largestNumber, "a heartbeat round"),
             sentAt: try readInstant())
     }
 

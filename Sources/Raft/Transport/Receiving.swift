@@ -20,13 +20,13 @@ extension Transport {
                 take(try FrameBody.decode(body), from: connection, at: now)
             }
         } catch {
-            let reason = "it speaks TLS, for which this node has no nodeCertificate"
-            return refuse(connection, beginsAsTLS ? reason : "not understood \(error)", at: now)
+            let reason = "it uses TLS, but this node has no nodeCertificate"
+            return refuse(connection, beginsAsTLS ? reason : "protocol error: \(error)", at: now)
         }
         if connection.isForgotten { return }
         switch result {
         case .open: break
-        case .closed: lose(connection, "closed by the other end", at: now)
+        case .closed: lose(connection, "closed by the peer", at: now)
         case .failed(let error): lose(connection, error, at: now)
         case .insecure(let failure): refuse(connection, failure, at: now)
         }
@@ -54,7 +54,7 @@ extension Transport {
 
     private func refuse(_ connection: Connection, _ failure: TLSFailure, at now: Instant) {
         if failure == .noTLS, !connection.isDialed {
-            connection.sayLastInPlain(.refusal("it does not speak TLS, which this node asks for; see nodeCertificate"))
+            connection.sayLastInPlain(.refusal("it does not speak TLS, which this node requires; see nodeCertificate"))
         }
         refuse(connection, "\(failure)", at: now)
     }
@@ -135,7 +135,7 @@ extension Transport {
             events.append(.note(note, from: peer))
         case (.hello, _, _), (.welcome, _, _), (.refusal, _, _), (.removed, _, _), (.message, _, _), (.info, _, _),
             (.note, _, _):
-            refuse(connection, "a frame that does not belong there", at: now)
+            refuse(connection, "unexpected frame", at: now)
         }
     }
 
@@ -181,7 +181,7 @@ extension Transport {
                 links[peer]?.refusalHere = "this node refuses it: \(reason)"
                 refuse(connection, reason, at: now)
             }
-        } catch { refuse(connection, "not understood \(error)", at: now) }
+        } catch { refuse(connection, "protocol error: \(error)", at: now) }
         return true
     }
 
@@ -205,12 +205,12 @@ extension Transport {
 
     private func objection(to hello: Hello, of title: ClusterTitle) -> String? {
         guard title.goes(with: local.cluster) else {
-            let answer = "it belongs to cluster '\(title)', this is cluster '\(local.cluster)'"
+            let answer = "it belongs to cluster '\(title)', but this is cluster '\(local.cluster)'"
             guard title.name == local.cluster.name else { return answer }
-            return answer + ": one of the two was restored or forced anew, and must not mix with the other; empty the "
-                + "data directory of the node that is not wanted, and restore it likewise or let it join"
+            return answer + ": one of them was restored or forced into a new cluster, so they must not mix; empty the "
+                + "data directory of the outdated node, then restore it the same way or let it rejoin"
         }
-        if hello.to != local.id { return "it looks for node \(hello.to), this is node \(local.id)" }
+        if hello.to != local.id { return "it expects node \(hello.to), but this is node \(local.id)" }
         guard links[hello.from] != nil else {
             return "node \(hello.from) is not among the peers of this node; add it there, or correct its id"
         }

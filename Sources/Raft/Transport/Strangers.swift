@@ -45,7 +45,7 @@ extension Transport {
                 guard let socket = try Socket.accept(from: listener.raw, peer: &address) else { return }
                 adopt(socket, from: address, at: now)
             } catch {
-                limiter.warn("accept", at: now, "raft: \(error); peers may be kept out until it ends")
+                limiter.warn("accept", at: now, "raft: \(error); peers may be unable to connect until this is fixed")
                 acceptsAgainAt = now + Self.acceptPause
                 try? poller.modify(listener.raw, [], token: listenerToken)
                 return
@@ -57,7 +57,7 @@ extension Transport {
         guard makeRoom(for: address, at: now) else {
             return limiter.warn(
                 "places", at: now,
-                "raft: \(address) refused: too many connections that have not shown which node they are from")
+                "raft: \(address) refused: too many unauthenticated connections")
         }
         Socket.setNoDelay(socket.raw)
         let token = takeToken()
@@ -87,7 +87,7 @@ extension Transport {
         if strangers.count < Self.strangerLimit { return true }
         let others = strangers.filter { !isOfNode($0.address.ip) }
         guard let oldest = others.min(by: { $0.token < $1.token }) else { return false }
-        lose(oldest, "its place is needed for a node", at: now)
+        lose(oldest, "evicted in favor of a connection from a peer", at: now)
         return true
     }
 }

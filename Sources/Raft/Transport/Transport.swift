@@ -244,7 +244,7 @@ package final class Transport {
             try? poller.modify(listener.raw, .read, token: listenerToken)
         }
         for connection in connections.values.filter({ $0.deadline.map { $0 <= now } ?? false }) {
-            lose(connection, "no greeting within \(Self.greetingTime)", at: now)
+            lose(connection, "no handshake within \(Self.greetingTime)", at: now)
         }
         for id in links.keys.sorted() {
             for lane in [Message.Lane.control, .bulk] where links[id]![lane].nextAttempt <= now {

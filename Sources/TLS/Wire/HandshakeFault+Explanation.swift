@@ -34,7 +34,7 @@ extension HandshakeFault {
         case .noSharedProtocol: "it does not speak HTTP/1.1"
         case .unknownServerName: "it asked for a server name that no certificate has"
         case .clientCertificate: "its certificate is refused"
-        case .alert: "it gave up"
+        case .alert: "it aborted the handshake"
         case .aborted: "it closed the connection during the handshake"
         case .timeout: "the handshake timed out"
         }
@@ -42,7 +42,7 @@ extension HandshakeFault {
 
     /// Describes a TLS alert from a client (RFC 8446, section 6.2) and its most likely cause.
     package static func explanation(ofAlert alert: UInt8) -> String {
-        let name = "it gave up: \(ServerFault.name(ofAlert: alert))"
+        let name = "it sent a fatal alert: \(ServerFault.name(ofAlert: alert))"
         switch Int32(alert) {
         case SSL_AD_UNKNOWN_CA:
             return "\(name); it does not know the CA, or intermediate certificates are missing in the "

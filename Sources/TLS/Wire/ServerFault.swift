@@ -42,7 +42,7 @@ package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
         case .alert(let alert):
             Self.isAboutCertificate(alert)
                 ? "it refuses this node's certificate: \(Self.name(ofAlert: alert))"
-                : "it gave up: \(Self.name(ofAlert: alert))"
+                : "it sent a fatal alert: \(Self.name(ofAlert: alert))"
         case .other(let reason): "TLS: \(reason)"
         }
     }
@@ -81,11 +81,11 @@ package enum ServerFault: Equatable, Sendable, CustomStringConvertible {
         switch Int32(verdict) {
         case X509_V_ERR_CERT_HAS_EXPIRED:
             let expired = chain.first { X509_cmp_time(X509_get0_notAfter($0.raw), &now) < 0 }
-            return expired.map { .expired(atSeconds: $0.expirySeconds) } ?? .certificate("its authority's has expired")
+            return expired.map { .expired(atSeconds: $0.expirySeconds) } ?? .certificate("its CA has expired")
         case X509_V_ERR_CERT_NOT_YET_VALID:
             let early = chain.first { X509_cmp_time(X509_get0_notBefore($0.raw), &now) > 0 }
             return early.map { .notYetValid(beforeSeconds: $0.startSeconds) }
-                ?? .certificate("its authority's is not yet valid")
+                ?? .certificate("its CA is not yet valid")
         case X509_V_ERR_HOSTNAME_MISMATCH, X509_V_ERR_IP_ADDRESS_MISMATCH:
             let wanted = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name).map { String(cString: $0) }
             return .otherName(wanted: wanted, found: chain.first?.serverNames ?? [])

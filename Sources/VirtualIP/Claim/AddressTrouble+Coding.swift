@@ -4,7 +4,7 @@ extension AddressTrouble: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         address = IPAddress(high: try reader.read(), low: try reader.read())
         let offset = reader.offset
-        guard let kind = Kind(rawValue: try reader.read()) else { throw .invalid(what: "trouble", offset: offset) }
+        guard let kind = Kind(rawValue: try reader.read()) else { throw .invalid(what: "address problem", offset: offset) }
         self.kind = kind
         detail = try reader.readText("detail", limit: Limit.detailBytes)
     }

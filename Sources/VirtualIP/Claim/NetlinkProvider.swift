@@ -253,14 +253,14 @@ package final class NetlinkProvider: VirtualIPProvider {
         let cure =
             switch error.code {
             case EACCES:
-                "IPv6 is off there: switch it on (`sysctl net.ipv6.conf.\(interface).disable_ipv6=0`), or take the address "
-                    + "out of virtualAddresses"
+                "IPv6 is disabled: enable it (`sysctl net.ipv6.conf.\(interface).disable_ipv6=0`), or remove "
+                    + "the address from virtualAddresses"
             case EPERM:
                 "run as root, or give gwnode CAP_NET_ADMIN and CAP_NET_RAW"
                     + " (AmbientCapabilities= in the systemd unit, or `setcap cap_net_admin,cap_net_raw+ep`)"
             case ENETDOWN: "bring the interface up: `ip link set \(interface) up`"
             case ENODEV, ENXIO: "the interface is gone; see `ip link`"
-            case EAGAIN: "the kernel did not answer in time"
+            case EAGAIN: "the netlink request timed out"
             default: "see `ip address show dev \(interface)`"
             }
         return VirtualIPError("cannot manage addresses of \(interface): \(error)", cure: cure)

@@ -67,7 +67,7 @@ package final class VirtualIPManager: AddressKeeper {
 
     private func carryOut(_ hold: ArrivalHold, for addresses: [IPAddress]) {
         do throws(VirtualIPError) { try provider.hold(hold, for: addresses) } catch {
-            Log.warning("vip: cannot hold back new connections: \(error)")
+            Log.warning("vip: cannot block new connections: \(error)")
         }
     }
 

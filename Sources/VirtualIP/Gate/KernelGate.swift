@@ -78,7 +78,7 @@ package struct KernelGate: ~Copyable {
     /// replaced.
     package mutating func guardAddresses(_ addresses: Set<IPAddress>, keepingOthers: Bool) throws(SystemError) {
         guard addresses != virtual else { return }
-        try table.commit("guard addresses") { batch in
+        try table.commit("add addresses to the gate") { batch in
             if !keepingOthers {
                 batch.clear(.virtual4)
                 batch.clear(.virtual6)
@@ -175,7 +175,7 @@ package struct KernelGate: ~Copyable {
 
     /// Drops SYNs to `addresses` for one second, replacing any earlier block.
     package mutating func hold(_ addresses: Set<IPAddress>) throws(SystemError) {
-        try table.commit("hold connections back") { batch in
+        try table.commit("block new connections") { batch in
             batch.clear(.held4)
             batch.clear(.held6)
             for address in addresses {
@@ -197,7 +197,7 @@ package struct KernelGate: ~Copyable {
     /// Removes `addresses` from the gate for good, because they are the machine's own.
     package mutating func free(_ addresses: Set<IPAddress>) throws(SystemError) {
         guard !addresses.isEmpty else { return }
-        try table.commit("open the gate for good") { batch in
+        try table.commit("remove addresses from the gate") { batch in
             for address in addresses {
                 // Add the element first, because deleting a missing element would fail the whole transaction.
                 batch.add(address, to: .virtual(address))

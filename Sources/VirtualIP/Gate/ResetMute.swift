@@ -16,7 +16,7 @@ package final class ResetMute: Sendable {
     /// permitted.
     package init(interface: String) throws(SystemError) {
         var table = try NftablesTable("gwnode-rebuild-\(interface)", .inet)
-        try table.commit("prepare the mute of resets") { batch in
+        try table.commit("set up the TCP reset filter") { batch in
             batch.keepTable()
             batch.addOutputChain()
             for set in NftablesBatch.AddressSet.ofMute { batch.add(set) }
@@ -30,7 +30,7 @@ package final class ResetMute: Sendable {
     /// Drops RSTs from `addresses` until `timeout` elapses, replacing any earlier addresses.
     package func begin(_ addresses: [IPAddress], for limit: Nanoseconds) throws(SystemError) {
         try table.withLock { table throws(SystemError) in
-            try table.commit("mute resets") { batch in
+            try table.commit("enable the TCP reset filter") { batch in
                 batch.clear(.muted4)
                 batch.clear(.muted6)
                 for address in addresses {
@@ -42,7 +42,7 @@ package final class ResetMute: Sendable {
 
     package func end() throws(SystemError) {
         try table.withLock { table throws(SystemError) in
-            try table.commit("end the mute of resets") { batch in
+            try table.commit("disable the TCP reset filter") { batch in
                 batch.clear(.muted4)
                 batch.clear(.muted6)
             }

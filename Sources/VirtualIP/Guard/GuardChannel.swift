@@ -13,7 +13,7 @@ package final class GuardChannel: Sendable {
     package static func pair() throws(SystemError) -> (gateway: Int32, guard: Int32) {
         var ends: [Int32] = [-1, -1]
         let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
-        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw SystemError("make a pair of sockets") }
+        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw SystemError("create a socket pair") }
         return (ends[0], ends[1])
     }
 

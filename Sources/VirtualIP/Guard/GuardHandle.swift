@@ -42,7 +42,7 @@ enum GuardHandle: Sendable {
                 process.signal(SIGKILL)
                 _ = process.hasEnded(by: .distantFuture)
             }
-            return "an end that only its parent knows"
+            return "an unknown exit status"
         }
     }
 }

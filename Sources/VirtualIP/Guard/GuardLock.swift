@@ -21,7 +21,7 @@ package struct GuardLock: ~Copyable {
             let process = ProcessHandle(pid: owner.pid), owner.isGuard(of: interface),
             ExclusiveName.owner(of: key) == owner
         else { throw Self.refusal(of: interface, owner) }
-        Log.warning("guard: killing the previous guard, pid \(owner.pid), which lost its gateway but does not end")
+        Log.warning("guard: killing the previous guard, pid \(owner.pid), which lost its gateway but did not exit")
         process.signal(SIGKILL)
         guard let name = ExclusiveName(key, patience: ExclusiveName.patience) else {
             throw Self.refusal(of: interface, ExclusiveName.owner(of: key))

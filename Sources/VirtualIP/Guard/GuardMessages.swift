@@ -76,12 +76,12 @@ package struct GuardOrder: Equatable, Sendable {
             claimableFrom: Instant(nanoseconds: try reader.read()))
         self.lease = lease.term == .zero ? nil : lease
         share = try reader.readShare()
-        heldBack = try reader.readAddresses("addresses on hold")
+        heldBack = try reader.readAddresses("blocked addresses")
         if try reader.read(UInt8.self) == 1 { addresses = try reader.readAddresses("addresses") }
         if try reader.read(UInt8.self) == 1 {
             let node = NodeID(try reader.read())
             let key = NoticeKey(first: try reader.read(), second: try reader.read())
-            let peers = try reader.readList("witnesses", limit: Limit.witnesses) { reader throws(DecodingFault) in
+            let peers = try reader.readList("notice peers", limit: Limit.witnesses) { reader throws(DecodingFault) in
                 SocketAddress(ip: try reader.readAddress(), port: try reader.read())
             }
             witnesses = Witnesses(node: node, key: key, peers: peers)
@@ -194,14 +194,14 @@ package enum GuardReport: Equatable, Sendable {
             // Truncation can produce U+FFFD, which is up to three times as long as the bytes that it replaces.
             let limit = Self.textLimit * 3
             self = .refused(
-                what: try reader.readText("what", limit: limit), cure: try reader.readText("cure", limit: limit))
+                what: try reader.readText("message", limit: limit), cure: try reader.readText("hint", limit: limit))
         case 3:
             self = .introduction(
                 speaks: try reader.read(),
                 version: try reader.readText("version", limit: GuardIdentity.versionBytes))
         case 4:
             self = .troubles(
-                try reader.readList(of: AddressTrouble.self, "troubles", limit: AddressTrouble.Limit.count))
+                try reader.readList(of: AddressTrouble.self, "problems", limit: AddressTrouble.Limit.count))
         default:
             throw .unknownVersion(kind)
         }
@@ -231,14 +231,14 @@ extension BinaryWriter {
 
 extension BinaryReader {
     fileprivate mutating func readHold() throws(DecodingFault) -> ArrivalHold {
-        guard let hold = ArrivalHold(rawValue: try read()) else { throw .invalid(what: "hold", offset: offset - 1) }
+        guard let hold = ArrivalHold(rawValue: try read()) else { throw .invalid(what: "ingress block", offset: offset - 1) }
         return hold
     }
 
     fileprivate mutating func readShare() throws(DecodingFault) -> AddressShare {
         switch try read(UInt8.self) {
         case 0: return .all
-        case 1: return .own(try readAddresses("own addresses"))
+        case 1: return .own(try readAddresses("leader addresses"))
         case 2: return .borrowed(try readAddresses("borrowed addresses"), boot: try read())
         default: throw .invalid(what: "share", offset: offset - 1)
         }

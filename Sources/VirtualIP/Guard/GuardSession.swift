@@ -177,7 +177,7 @@ extension GuardSession {
 
     private func beginCustody(_ descriptors: [Int32]) {
         let owned = descriptors.map(Passed.init)
-        guard 2...3 ~= owned.count else { return Log.error("guard: the gateway passed something unknown") }
+        guard 2...3 ~= owned.count else { return Log.error("guard: unexpected number of descriptors received") }
         do throws(SystemError) {
             let table = try CustodyTable(memory: FileDescriptor(owning: owned[1].take()))
             // An existing store belongs to this node's old process. Its connections are now owned by the old or the new

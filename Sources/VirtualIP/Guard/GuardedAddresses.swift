@@ -96,7 +96,7 @@ package final class GuardedAddresses: AddressKeeper {
             self.isShuttingDown = isShuttingDown
             link.give(lease: usable, share: share, isShuttingDown: isShuttingDown, at: now)
         }
-        if let since = view.unconfirmedSince, now - since > Self.patience { link.replaceGuard("does not answer") }
+        if let since = view.unconfirmedSince, now - since > Self.patience { link.replaceGuard("does not respond") }
 
         if view.resignation == .carrierLost, link.isStale() {
             link.replaceGuard("uses an interface that no longer exists")

@@ -34,7 +34,7 @@ package final class InterfaceClaim: Sendable {
         let owner =
             switch owner(of: interface) {
             case nil: "another gateway"
-            case 0?: "a gateway of another container"
+            case 0?: "a gateway in another container"
             case let pid?: "another gateway, process \(pid)"
             }
         return VirtualIPError(

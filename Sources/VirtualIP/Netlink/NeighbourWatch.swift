@@ -79,10 +79,10 @@ package final class NeighbourWatch: Sendable {
         guard !hardware.isEmpty else { return }
         if address.isIPv4 {
             let probe = Announcement.arpProbe(address, hardware: hardware)
-            try? link.send("a question", probe, ETH_P_ARP, to: Announcement.broadcast)
+            try? link.send("a probe", probe, ETH_P_ARP, to: Announcement.broadcast)
         } else {
             let probe = Announcement.neighbourProbe(address)
-            try? link.send("a question", probe, ETH_P_IPV6, to: Announcement.solicitedNodeHardware(address))
+            try? link.send("a probe", probe, ETH_P_IPV6, to: Announcement.solicitedNodeHardware(address))
         }
     }
 

@@ -83,12 +83,12 @@ package struct NetlinkSocket: ~Copyable {
 
     /// Returns whether the interface is up and has a carrier.
     package mutating func isUp(interface: UInt32) throws(SystemError) -> Bool {
-        try send(NetlinkRequest.link(interface: interface, sequence: nextSequence()), "ask for the interface")
+        try send(NetlinkRequest.link(interface: interface, sequence: nextSequence()), "query the interface")
         while true {
-            for event in try receive("ask for the interface") {
+            for event in try receive("query the interface") {
                 switch event {
                 case .link(interface, let isUp): return isUp
-                case .acknowledgement(sequence, let code): throw SystemError("ask for the interface", code: code)
+                case .acknowledgement(sequence, let code): throw SystemError("query the interface", code: code)
                 case .acknowledgement, .endOfList, .address, .addressRemoved, .link, .other: break
                 }
             }

@@ -89,7 +89,7 @@ package struct AdminAccess: Equatable, Sendable {
             }
         }
         if ofOneNode && addresses.count != 1 {
-            throw CommandFailure(.usage, "this command is for one node; name it with --config FILE or --admin ADDRESS")
+            throw CommandFailure(.usage, "this command needs one node; select it with --config FILE or --admin ADDRESS")
         }
         return ClusterClient(
             addresses: addresses, token: try Self.token(tokenPath, allowsPipes: isTokenFromUser),

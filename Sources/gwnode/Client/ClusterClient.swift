@@ -127,7 +127,7 @@ package struct ClusterClient: Sendable {
     private static func failure(_ answer: AdminAnswer, from address: AdminPlace) -> CommandFailure {
         let code: ExitCode = answer.status == 503 || answer.status == 504 ? .noQuorum : .failure
         guard let problem = try? JSONDecoder().decode(ProblemDetails.self, from: Data(answer.body)) else {
-            return CommandFailure(code, "\(address) answered with HTTP status \(answer.status) and no reason")
+            return CommandFailure(code, "\(address) responded with HTTP status \(answer.status) and no reason")
         }
         let mark = problem.retryable == true ? " (try again)" : ""
         return CommandFailure(code, lines: problem.problems ?? ["\(address): \(problem.line)\(mark)"])

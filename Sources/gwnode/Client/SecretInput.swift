@@ -5,13 +5,13 @@ enum SecretInput {
     static func read(_ question: String) throws(CommandFailure) -> String {
         guard isatty(STDIN_FILENO) == 1 else {
             guard let line = readLine(), !line.isEmpty else {
-                throw CommandFailure(.failure, "standard input is empty; write the password into it, or use a terminal")
+                throw CommandFailure(.failure, "standard input is empty; pipe the password in, or use a terminal")
             }
             return line
         }
         let secret = ask(question)
-        guard ask("Again: ") == secret else {
-            throw CommandFailure(.failure, "the two differ; nothing was changed")
+        guard ask("Repeat the password: ") == secret else {
+            throw CommandFailure(.failure, "the passwords do not match; nothing was changed")
         }
         return secret
     }

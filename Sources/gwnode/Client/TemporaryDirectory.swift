@@ -7,7 +7,7 @@ enum TemporaryDirectory {
     static func make(_ name: String) throws(SystemError) -> String {
         let parent = environmentVariable("TMPDIR").flatMap { $0.hasPrefix("/") ? $0 : nil } ?? "/tmp"
         var template = Array("\(parent)/\(name)-XXXXXX".utf8CString)
-        guard mkdtemp(&template) != nil else { throw SystemError("make a folder in", parent) }
+        guard mkdtemp(&template) != nil else { throw SystemError("create a directory in", parent) }
         return template.withUnsafeBufferPointer { String(cString: $0.baseAddress!) }
     }
 

@@ -3,8 +3,8 @@ extension CommandName {
         "--if-revision", "N", "Fail unless revision N is still in force.")
     private static let weight = OptionSyntax.value("--weight", "N", "The backend's weight, 1 to 1000. Default: 1.")
     static let editDetails = """
-        Edits only this entry of the gateway file in force. Comments and formatting stay. The change is a new revision; \
-        `gwnode config rollback` reverts it.
+        Edits only this entry of the gateway file in force, preserving comments and formatting. The change creates a \
+        new revision, which `gwnode config rollback` can revert.
         """
 
     static let backendAddSyntax = CommandSyntax(
@@ -26,7 +26,7 @@ extension CommandName {
         ],
         summary: "Registers a backend with a TTL, or renews it.",
         details: """
-            For backends that come and go. The gateway file does not change. A backend that does not renew its \
+            Use this for short-lived backends. The gateway file does not change. A backend that does not renew its \
             registration within the TTL is removed. NAME identifies the backend within the upstream.
             """,
         examples: [
@@ -42,6 +42,6 @@ extension CommandName {
     static let backendRemoveSyntax = CommandSyntax(
         operands: "UPSTREAM ADDRESS", operandCount: 2...2, options: accessOptions + [ifRevision, yesOption],
         summary: "Removes a backend from an upstream.",
-        details: "Drain the backend first to let running requests finish. \(editDetails)",
+        details: "Drain the backend first to let in-flight requests finish. \(editDetails)",
         examples: [("gwnode backend remove app 10.0.0.9:8080", "Remove a drained backend")])
 }

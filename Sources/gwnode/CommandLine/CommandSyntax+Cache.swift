@@ -10,10 +10,10 @@ extension CommandName {
         summary: "Removes responses from the caches of all nodes.",
         details: """
             PATH is a path such as /images, or a URL such as https://example.org/images. All paths below it and all \
-            queries are purged, too.
+            query strings are purged too.
             """,
         examples: [
-            ("gwnode cache purge /images", "Everything below /images, for all hosts"),
-            ("gwnode cache purge --tag news", "All responses with the tag news"),
+            ("gwnode cache purge /images", "Purge everything below /images, on all hosts"),
+            ("gwnode cache purge --tag news", "Purge all responses tagged news"),
         ])
 }

@@ -1,6 +1,6 @@
 extension CommandName {
     private static let directoryOption = OptionSyntax.value(
-        "--directory", "DIR", "Directory of ca.crt and ca.key. Default: the current directory.")
+        "--directory", "DIR", "Directory for ca.crt and ca.key. Default: the current directory.")
 
     static let certificatesInitSyntax = CommandSyntax(
         options: [
@@ -12,7 +12,7 @@ extension CommandName {
             Writes ca.crt and ca.key. Copy ca.crt to every node. Keep ca.key secret and off the nodes: it signs \
             certificates. Existing files are never overwritten.
             """,
-        examples: [("gwnode certificates init --directory secrets", "Next: gwnode certificates issue")])
+        examples: [("gwnode certificates init --directory secrets", "Create the CA in the directory secrets")])
 
     static let certificatesIssueSyntax = CommandSyntax(
         operands: "NODEFILE", operandCount: 1...1,
@@ -29,11 +29,11 @@ extension CommandName {
             Running nodes load renewed files within a second, without a restart.
             """,
         examples: [
-            ("gwnode certificates issue gw1.json5 --directory secrets", "Certificates for all nodes"),
+            ("gwnode certificates issue gw1.json5 --directory secrets", "Issue certificates for all nodes"),
             ("gwnode certificates issue gw1.json5 --node 2 --renew", "Renew the certificate of node 2"),
             (
                 "gwnode certificates issue gw1.json5 --operator anna",
-                "A client certificate, for gwnode status --ca ca.crt --certificate ..."
+                "Issue a client certificate to use with --ca, --certificate and --key"
             ),
         ])
 }

@@ -9,7 +9,7 @@ extension CommandName {
     static let referenceSyntax = CommandSyntax(
         options: [.value("--schema", "node|gateway", "Print a JSON Schema for editors instead.")],
         summary: "Prints the configuration reference in Markdown.",
-        examples: [("gwnode reference --schema gateway > gateway.schema.json", "Completion and checks in your editor")])
+        examples: [("gwnode reference --schema gateway > gateway.schema.json", "Get autocompletion in your editor")])
 
     static let configShowSyntax = CommandSyntax(
         options: accessOptions + [
@@ -26,36 +26,36 @@ extension CommandName {
         ],
         summary: "Applies a gateway file to the whole cluster.",
         details: """
-            Use - as FILE to read standard input. An invalid file changes nothing; every problem is printed. Text that \
-            is already in force creates no new revision. \(environmentDetails) The cluster stores and shows the \
-            values, so do not use it for secrets.
+            Use - as FILE to read standard input. If the file is invalid, all errors are printed and nothing changes. \
+            An unchanged file creates no new revision. \(environmentDetails) The cluster stores and displays the \
+            substituted values, so do not use variables for secrets.
             """,
         examples: [
-            ("gwnode config apply gateway.json5 --if-revision 4", "Fail if someone else applied a change meanwhile"),
+            ("gwnode config apply gateway.json5 --if-revision 4", "Fail if someone else has applied a change since"),
             ("gwnode config apply - --message release-7", "Apply from a pipe, with a message for the history"),
         ])
 
     static let configHistorySyntax = CommandSyntax(
         options: accessOptions + [formatOption, staleOption],
-        summary: "Lists earlier revisions, newest first.",
+        summary: "Lists configuration revisions, newest first.",
         details: "The cluster keeps the last 20 revisions, up to 4 MiB in total.",
-        examples: [("gwnode config show --revision 3", "Print one of them")])
+        examples: [("gwnode config show --revision 3", "Print a revision from the list")])
 
     static let configDiffSyntax = CommandSyntax(
         operands: "[FILE]", operandCount: 0...1,
         options: accessOptions + [
             .value(
                 "--from", "N",
-                "Compare with revision N. Default: the revision in force with FILE, otherwise the one before it."),
+                "Compare with revision N. Default: the one in force if FILE is given, else the previous one."),
             .value("--to", "N", "Show changes up to revision N. Default: the one in force. Not with FILE."),
             .flag("--exit-code", "Exit with 1 if there are differences."), staleOption,
         ],
         summary: "Shows what a file would change, or what changed last.",
         details: "Prints a unified diff, or nothing if the texts are the same. Line endings are ignored.",
         examples: [
-            ("gwnode config diff gateway.json5", "What would this file change?"),
-            ("gwnode config diff", "What did the last revision change?"),
-            ("gwnode config diff --from 3 --to 5", "What changed between revisions 3 and 5?"),
+            ("gwnode config diff gateway.json5", "Preview the changes in a file"),
+            ("gwnode config diff", "Show what the last revision changed"),
+            ("gwnode config diff --from 3 --to 5", "Compare revisions 3 and 5"),
         ])
 
     static let configRollbackSyntax = CommandSyntax(
@@ -84,11 +84,11 @@ extension CommandName {
         options: accessOptions + [formatOption, .flag("--once", "Print once and exit, for scripts.")],
         summary: "Shows live request rates, errors and latencies.",
         details: """
-            One row for each node and upstream, updated every second until ^C. Any node has the figures of all nodes. If \
+            One row for each node and upstream, updated every second until ^C. Any node can report on all nodes. If \
             standard output is not a terminal, it prints once.
             """,
         examples: [
             ("gwnode top", "Watch the cluster's traffic"),
-            ("gwnode top --once --format json", "One sample, for scripts"),
+            ("gwnode top --once --format json", "Print one sample as JSON"),
         ])
 }

@@ -8,10 +8,10 @@ extension CommandName {
 
     static let consumersAddSyntax = CommandSyntax(
         operands: "NAME", operandCount: 1...1,
-        options: accessOptions + [.list("--group", "GROUP", "A group of the consumer. Can be repeated.")],
+        options: accessOptions + [.list("--group", "GROUP", "Put the consumer in this group. Repeatable.")],
         summary: "Adds a consumer, or changes its groups.",
         details: "A consumer is an application or a person that uses routes with `auth`.",
-        examples: [("gwnode consumers add mobile --group partners", "A consumer in the group partners")])
+        examples: [("gwnode consumers add mobile --group partners", "Add mobile to the group partners")])
 
     static let consumersRemoveSyntax = CommandSyntax(
         operands: "NAME", operandCount: 1...1, options: accessOptions,
@@ -22,10 +22,10 @@ extension CommandName {
         options: accessOptions + [
             .value("--revoke", "KEY", "Revoke the key that starts with KEY, as `consumers list` shows it.")
         ],
-        summary: "Creates a key for a consumer, or revokes one.",
+        summary: "Creates or revokes an API key for a consumer.",
         details: """
             The key is the last line of the output, and it is shown only once. A consumer can have \
-            \(Consumers.Limit.keys) keys, so that you can replace one without an interruption.
+            \(Consumers.Limit.keys) keys, so you can rotate a key without downtime.
             """,
         examples: [
             ("gwnode consumers key mobile", "Create a key"),
@@ -37,8 +37,8 @@ extension CommandName {
         options: accessOptions + [.flag("--remove", "Remove the password.")],
         summary: "Sets the password of a consumer.",
         details: """
-            Asks for the password, or reads it from the first line of standard input. Clients send it with the name, for \
-            routes with `auth: ["basic"]`.
+            Prompts for the password, or reads the first line of standard input. Clients send it, with the consumer's \
+            name as the user name, on routes with `auth: ["basic"]`.
             """,
-        examples: [("gwnode consumers password anna", "Asks for the new password of anna")])
+        examples: [("gwnode consumers password anna", "Prompt for a new password for anna")])
 }

@@ -7,13 +7,13 @@ extension CommandName {
     static let keysListSyntax = CommandSyntax(
         operands: "[PREFIX]", operandCount: 0...1, options: accessOptions + [formatOption, staleOption],
         summary: "Lists the keys in the key-value store.",
-        examples: [("gwnode keys list deploy/", "Only keys that start with deploy/")])
+        examples: [("gwnode keys list deploy/", "List the keys that start with deploy/")])
 
     static let keysGetSyntax = CommandSyntax(
         operands: "KEY", operandCount: 1...1, options: accessOptions + [staleOption],
         summary: "Prints the value of a key.",
         details: "The value goes to standard output, unchanged, and its revision to standard error.",
-        examples: [("gwnode keys get deploy/lock", "Who holds the lock?")])
+        examples: [("gwnode keys get deploy/lock", "Show who holds a lock")])
 
     static let keysPutSyntax = CommandSyntax(
         operands: "KEY [VALUE]", operandCount: 1...2,
@@ -29,7 +29,7 @@ extension CommandName {
             """,
         examples: [
             ("gwnode keys put deploy/lock alice --if-absent", "Take a lock; fails if someone else holds it"),
-            ("gwnode keys put flags/checkout on", "Set a key, whatever its value was"),
+            ("gwnode keys put flags/checkout on", "Set a key unconditionally"),
         ])
 
     static let keysDeleteSyntax = CommandSyntax(

@@ -1,18 +1,18 @@
 extension CommandName {
     static let membersListSyntax = CommandSyntax(
         options: accessOptions + [formatOption],
-        summary: "Lists the nodes of the cluster, voters and learners.",
-        examples: [("gwnode members list --format json", "For scripts")])
+        summary: "Lists the cluster's voters and learners.",
+        examples: [("gwnode members list --format json", "List the members as JSON")])
 
     static let membersAddSyntax = CommandSyntax(
         options: [
             .value("--id", "N", "The new node's id. It must never have been used in this cluster."),
             .value("--name", "NAME", "The new node's name."),
-            .value("--raft", "HOST:PORT", "Address for the other nodes."),
+            .value("--raft", "HOST:PORT", "Address at which the other nodes reach the new node."),
             .value("--admin", "HOST:PORT", "Address of its admin API, or unix:PATH for a socket on its machine."),
             .flag("--learner", "Add a learner: it serves clients but never votes."),
             .value("--ask", "ADDRESS[,...]", askSummary),
-            .value("--config", "FILE", "Ask the peers in this node file."), tokenOption,
+            .value("--config", "FILE", "Contact the peers listed in this node file."), tokenOption,
         ],
         summary: "Adds a node to the running cluster.",
         details: """
@@ -28,23 +28,23 @@ extension CommandName {
 
     static let membersPromoteSyntax = CommandSyntax(
         operands: "NODE", operandCount: 1...1, options: accessOptions,
-        summary: "Turns a learner into a voter once it has caught up.",
+        summary: "Promotes a learner to voter once it has caught up.",
         details: "NODE is a name or an id.",
         examples: [("gwnode members promote gw5", "Let gw5 vote")])
 
     static let membersRemoveSyntax = CommandSyntax(
         operands: "NODE", operandCount: 1...1, options: accessOptions + [yesOption],
-        summary: "Removes a node from the cluster for good, dead or alive.",
+        summary: "Permanently removes a node, whether it is up or down.",
         details: """
-            NODE is a name or an id. If the node leads, leadership moves first. A running node finishes its requests and \
-            exits with 4. The id can never be used again.
+            NODE is a name or an id. If the node is the leader, it transfers leadership first. A running node finishes \
+            its in-flight requests and exits with code 4. The id can never be reused.
             """,
         examples: [("gwnode members remove gw1", "Remove gw1 after gw4 has replaced it")])
 
     static let leaderTransferSyntax = CommandSyntax(
-        options: accessOptions + [.value("--to", "NODE", "Name or id of the new leader. Default: the best voter.")],
+        options: accessOptions + [.value("--to", "NODE", "Name or id of the new leader. Default: automatic.")],
         summary: "Moves leadership and virtual addresses to another node.",
-        details: "No request fails. The command returns when the other node leads.",
+        details: "No request fails. The command returns when the other node has become the leader.",
         examples: [("gwnode leader transfer --to gw2", "Make gw2 the leader")])
 
     static let nodeDrainSyntax = CommandSyntax(
@@ -53,38 +53,38 @@ extension CommandName {
         details: """
             NODE is a name or an id. Leadership moves too. No request fails. The command returns when the move is done. \
             Until `gwnode node undrain`, even after restarts, the node leads only if no other node can. It still serves \
-            its own addresses, and its /readyz answers 503.
+            its own addresses, and its /readyz returns 503.
             """,
-        examples: [("gwnode node drain gw1", "Before maintenance of gw1")])
+        examples: [("gwnode node drain gw1", "Prepare gw1 for maintenance")])
 
     static let nodeUndrainSyntax = CommandSyntax(
         operands: "NODE", operandCount: 1...1, options: accessOptions,
         summary: "Lets a drained node lead and hold virtual addresses again.",
         details: "NODE is a name or an id. Nothing moves back immediately.",
-        examples: [("gwnode node undrain gw1", "After maintenance of gw1")])
+        examples: [("gwnode node undrain gw1", "Return gw1 to service")])
 
     static let drillSyntax = CommandSyntax(
         options: accessOptions + [
-            .value("--kind", "KIND", "The fault: kill, stop, cut or transfer. Default: transfer."),
+            .value("--kind", "KIND", "Fault to inject: kill, stop, cut or transfer. Default: transfer."),
             .value("--count", "N", "Number of rounds, 1 to 1000. Default: 5."),
             .flag("--yes", "Do not ask for confirmation."),
         ],
-        summary: "Tests failover: breaks the leader and measures the outage.",
+        summary: "Injects a fault into the leader and measures the failover.",
         details: """
             Faults: kill sends the leader SIGKILL, stop sends SIGSTOP, cut blocks its traffic to the other nodes with \
-            nftables, transfer is a planned move without a fault. All but transfer need root on a voter's machine; if \
-            another node leads, leadership moves to this one first.
+            nftables, transfer is a planned move without a fault. The first three need root on a voter's machine; if \
+            another node is the leader, leadership is transferred to the local node first.
 
             Each round starts when the cluster is healthy. Times count from the fault: DETECTION until another node \
             notices, ELECTION until there is a new leader, ADDRESS until it holds the virtual addresses, FIRST ANSWER \
             until clients are served again. LOST counts failed requests; a test client sends one every 5 ms. A dash \
-            means that no node could tell.
+            means that no node observed the event.
 
-            The drill repairs what it broke, also after ^C. It exits with 0 if every round succeeded.
+            The drill always reverts its fault, even after ^C. It exits with 0 if every round succeeded.
             """,
         examples: [
             ("gwnode drill --kind kill --count 30", "Kill the leader 30 times, in the demo or on a node"),
-            ("gwnode drill --count 10", "Ten planned moves, from any machine"),
+            ("gwnode drill --count 10", "Run ten planned moves, from any machine"),
         ])
 
     static let upgradeSyntax = CommandSyntax(
@@ -99,6 +99,6 @@ extension CommandName {
             keeps serving, and the command prints the reason and exits with 1. SIGUSR2 starts an upgrade too.
             """,
         examples: [
-            ("gwnode upgrade --config /etc/gwnode/node.json5", "On each node, after installing the new version")
+            ("gwnode upgrade --config /etc/gwnode/node.json5", "Run on each node after installing the new version")
         ])
 }

@@ -7,11 +7,11 @@ extension CommandName {
             .value("--directory", "DIR", "Keep configuration files and data in DIR. Default: delete them at exit."),
             .flag("--print", "Print the equivalent configuration files and exit."),
         ],
-        summary: "Forwards requests to one or more servers, without a file.",
+        summary: "Runs a reverse proxy without a configuration file.",
         details: """
             Runs a single node with default settings until ^C. Requests are balanced across all servers. Each server is \
-            checked every second, and failed requests are retried on another one. With --directory, `gwnode run` can start \
-            the same node again later.
+            health-checked every second, and failed requests are retried on another one. With --directory, \
+            `gwnode run` can start the same node again later.
             """,
         examples: [
             ("gwnode proxy --listen :8080 --to 127.0.0.1:3000", "Forward http://localhost:8080 to port 3000"),

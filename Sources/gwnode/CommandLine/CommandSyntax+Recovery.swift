@@ -1,5 +1,5 @@
 extension CommandName {
-    private static let confirmation = OptionSyntax.flag("--yes", "Do it. Without --yes, only print what would happen.")
+    private static let confirmation = OptionSyntax.flag("--yes", "Proceed. Without --yes, this is only a dry run.")
 
     static let snapshotSaveSyntax = CommandSyntax(
         operands: "FILE", operandCount: 1...1,
@@ -7,15 +7,15 @@ extension CommandName {
         summary: "Saves a backup of the cluster's state.",
         details: """
             The backup contains the configuration with its history, the members, the events, and all keys with their \
-            values. Protect it like these. An existing FILE is replaced only when the new one is complete. Use - to \
+            values, so treat it as sensitive. An existing FILE is replaced only when the new one is complete. Use - to \
             write to standard output.
             """,
-        examples: [("gwnode snapshot save /var/backups/gwnode.snapshot", "A nightly backup, from cron")])
+        examples: [("gwnode snapshot save /var/backups/gwnode.snapshot", "Take a nightly backup from cron")])
 
     static let snapshotShowSyntax = CommandSyntax(
         operands: "FILE", operandCount: 1...1,
         summary: "Verifies a backup and shows what is in it.",
-        examples: [("gwnode snapshot show /var/backups/gwnode.snapshot", "Is the backup good?")])
+        examples: [("gwnode snapshot show /var/backups/gwnode.snapshot", "Check that a backup is intact")])
 
     static let snapshotRestoreSyntax = CommandSyntax(
         operands: "FILE", operandCount: 1...1,
@@ -24,12 +24,12 @@ extension CommandName {
             .value("--token", "WORD", "Token that the first restored node printed. Omit it on the first node."),
             confirmation,
         ],
-        summary: "Restores a cluster from a backup when no node is left.",
+        summary: "Restores a cluster from a backup after losing all nodes.",
         details: """
             Run it on every machine before you start any node: on the first without --token, on the others with the token \
             that the first one printed. The data directory must be empty. The node files must list the same peers.
 
-            Changes made after the backup are lost. Never start nodes that still have data of the old cluster: they \
+            Changes made after the backup are lost. Never start nodes that still have the old cluster's data: they \
             could claim the virtual addresses.
             """,
         examples: [
@@ -39,17 +39,17 @@ extension CommandName {
 
     static let forceNewClusterSyntax = CommandSyntax(
         options: [
-            .value("--config", "FILE", "Node file of the stopped node that survives."), confirmation,
+            .value("--config", "FILE", "Node file of the surviving node, which must be stopped."), confirmation,
         ],
-        summary: "Recovers from a permanent loss of quorum, with one node.",
+        summary: "Recovers from permanent loss of quorum using one node.",
         details: """
             The stopped node becomes the only member of the cluster. Choose the node with the highest APPLIED in \
-            `gwnode status --stale --wide`. Changes that only the lost nodes had are gone.
+            `gwnode status --stale --wide`. Changes that reached only the other nodes are lost.
 
-            The other nodes are removed for good. Never start them again: together they may still have a majority and \
+            The other nodes are removed permanently. Never start them again: they could still form a majority and \
             claim the virtual addresses. Afterwards start this node, and add new ones with `gwnode members add`.
             """,
         examples: [
-            ("gwnode force-new-cluster --config /etc/gwnode/node.json5 --yes", "Two of three machines are lost")
+            ("gwnode force-new-cluster --config /etc/gwnode/node.json5 --yes", "After losing two of three nodes")
         ])
 }

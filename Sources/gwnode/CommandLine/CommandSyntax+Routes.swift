@@ -7,7 +7,7 @@ extension CommandName {
     static let explainSyntax = CommandSyntax(
         operands: "[METHOD] URL", operandCount: 1...2,
         options: accessOptions + [
-            OptionSyntax(name: "-H", value: "LINE", summary: "A request header. Can be repeated.", repeats: true),
+            OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", repeats: true),
             .value("--client", "IP", "The client's address. Default: \(ExplainedRequest.standardClient)."),
             formatOption,
             staleOption,
@@ -24,16 +24,16 @@ extension CommandName {
 
     static let limitsSyntax = CommandSyntax(
         options: accessOptions + [formatOption],
-        summary: "Shows who comes near the rate limits.",
+        summary: "Shows the clients that are at or near a rate limit.",
         details: """
-            One row for each client, the most refused first, with what it did in about a minute. With a dry run, REFUSED/MIN \
-            shows what would be refused.
+            Prints one row per client, with its rates over about the last minute, sorted by refused requests. For a \
+            limit in dry-run mode, REFUSED/MIN counts the requests that would have been refused.
             """,
-        examples: [("gwnode limits", "Who gets 429?")])
+        examples: [("gwnode limits", "Find the clients that get 429 responses")])
 
     static let routeWeightSyntax = CommandSyntax(
         operands: "ROUTE UPSTREAM N", operandCount: 3...3, options: accessOptions + [ifRevision],
-        summary: "Changes an upstream's weight in the split of a route.",
+        summary: "Changes an upstream's weight in a route's traffic split.",
         details: """
             ROUTE is the route's name, its path, or its host and path. If you raise a weight, only the additional \
             clients move to that upstream. \(editDetails)

@@ -82,15 +82,15 @@ extension CommandName {
         case .backendList: Self.backendListSyntax
         case .backendEnable:
             Self.modeSyntax(
-                "Sends requests to a drained or disabled backend again.", "enable", options: [])
+                "Returns a drained or disabled backend to service.", "enable", options: [])
         case .backendUndrain:
-            Self.modeSyntax("The same as `backend enable`.", "undrain", options: [])
+            Self.modeSyntax("Alias for `backend enable`.", "undrain", options: [])
         case .backendAdd: Self.backendAddSyntax
         case .backendWeight: Self.backendWeightSyntax
         case .backendRegister: Self.backendRegisterSyntax
         case .backendDeregister: Self.backendDeregisterSyntax
         case .backendRemove: Self.backendRemoveSyntax
-        case .backendDrain: Self.modeSyntax("Stops new requests to a backend; running ones finish.", "drain")
+        case .backendDrain: Self.modeSyntax("Stops new requests to a backend; in-flight ones finish.", "drain")
         case .backendDisable:
             Self.modeSyntax("Stops requests to a backend at once.", "disable")
         case .explain: Self.explainSyntax
@@ -109,12 +109,13 @@ extension CommandName {
     static let accessOptions: [OptionSyntax] =
         [
             .value("--admin", "ADDRESS[,...]", askSummary),
-            .value("--config", "FILE", "Ask the peers in this node file."),
+            .value("--config", "FILE", "Contact the peers listed in this node file."),
             tokenOption,
         ] + certificateOptions
 
     static let askSummary = """
-        Nodes to ask, in this order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the demo's 127.0.0.1:8091 to 8093.
+        Admin APIs to try, in order: HOST:PORT or unix:PATH. Default: GWNODE_ADMIN, or the demo's 127.0.0.1:8091 to \
+        8093.
         """
 
     /// The options for admin APIs with `adminTls`. With `--config`, the node file supplies these files instead.
@@ -130,11 +131,11 @@ extension CommandName {
     static let formatOption = OptionSyntax.value("--format", "table|json", "Output format. Default: table.")
 
     static let staleOption = OptionSyntax.flag(
-        "--stale", "Accept the asked node's own data, which may be old. Works without a quorum.")
+        "--stale", "Read the node's local state, which may be out of date. Works without a quorum.")
 
     /// The `--yes` option of commands that can disrupt service to clients.
     static let yesOption = OptionSyntax.flag(
-        "--yes", "Do not ask for confirmation. Without a terminal, gwnode never asks and only warns.")
+        "--yes", "Do not ask for confirmation. Without a terminal, gwnode prints a warning and proceeds.")
 
     private static let runSyntax = CommandSyntax(
         operands: "[FILE]", operandCount: 0...1,
@@ -144,7 +145,7 @@ extension CommandName {
             Runs in the foreground until SIGTERM. Exits with 0 after a normal stop, 1 after an error, and 4 if the node \
             was removed from its cluster. \(environmentDetails)
             """,
-        examples: [("gwnode run --config /etc/gwnode/node.json5", "What the systemd service runs")])
+        examples: [("gwnode run --config /etc/gwnode/node.json5", "Run a node as the systemd service does")])
 
     private static let demoSyntax = CommandSyntax(
         options: [
@@ -157,7 +158,7 @@ extension CommandName {
             127.0.0.100:N. The nodes' own addresses are 127.0.0.1:N+1 to N+3, their admin APIs N+11 to N+13, Raft N+21 \
             to N+23, and the backends N+31 to N+33.
             """,
-        examples: [("gwnode demo --base-port 9000", "The virtual address is 127.0.0.100:9000")])
+        examples: [("gwnode demo --base-port 9000", "Use 127.0.0.100:9000 as the virtual address")])
 
     private static let demoBackendSyntax = CommandSyntax(
         options: [
@@ -165,13 +166,13 @@ extension CommandName {
             .value("--name", "NAME", "Name in the response body and in X-Backend. Default: the address."),
         ],
         summary: "Runs a sample HTTP backend, for tests.",
-        examples: [("gwnode demo-backend --listen 127.0.0.1:9001 --name b1", "A backend that answers with its name")])
+        examples: [("gwnode demo-backend --listen 127.0.0.1:9001 --name b1", "Run a backend that responds with b1")])
 
     private static let validateSyntax = CommandSyntax(
         operands: "FILE...", operandCount: 1...1000,
         summary: "Checks node files and gateway files.",
         details: """
-            Prints every problem with its file, line, column and key, and how to fix it. Exits with 1 if there is any.
+            Prints every problem with its file, line, column and key, and how to fix it. Exits with 1 if it finds any.
             """,
         examples: [("gwnode validate node.json5 gateway.json5", "Check both files")])
 
@@ -182,14 +183,15 @@ extension CommandName {
         ],
         summary: "Shows problems, nodes, virtual addresses and backends.",
         details: """
-            Problems come first, the worst at the top, each with the next command to run. The exit code is 0 if the \
-            cluster is healthy, 1 if there is a problem, 2 without a quorum, and 3 if no node answers.
+            Problems come first, most severe at the top, each with a suggested command. The exit code is 0 if the \
+            cluster is healthy, 1 if there is a problem, 2 without a quorum, and 3 if no node responds.
 
-            Any node can answer. Without a quorum, gwnode shows what the first reachable node knows, and says so.
+            Any node can serve the status. Without a quorum, gwnode shows the first reachable node's local view and \
+            marks it as possibly outdated.
             """,
         examples: [
-            ("gwnode status", "In the demo, or on a node"),
-            ("gwnode status --admin 10.0.0.1:8091,10.0.0.2:8091 --format json", "From elsewhere, as JSON"),
+            ("gwnode status", "Check the demo, or the cluster of the local node"),
+            ("gwnode status --admin 10.0.0.1:8091,10.0.0.2:8091 --format json", "Query remote nodes and print JSON"),
         ])
 
     private static let completionsSyntax = CommandSyntax(
@@ -201,7 +203,7 @@ extension CommandName {
     private static let backendListSyntax = CommandSyntax(
         options: accessOptions + [formatOption],
         summary: "Lists upstreams and their backends.",
-        examples: [("gwnode backend list --format json", "For scripts")])
+        examples: [("gwnode backend list --format json", "List the backends as JSON")])
 
     private static func modeSyntax(
         _ summary: String, _ verb: String, options: [OptionSyntax] = [yesOption]

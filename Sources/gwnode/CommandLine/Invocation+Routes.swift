@@ -5,11 +5,11 @@ extension Invocation {
     static func explanation(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
         let client = parsed.value("--client") ?? ExplainedRequest.standardClient
         guard let address = IPAddress(client) else {
-            throw UsageError("--client \(printable(client)) is no IP address as in 203.0.113.9")
+            throw UsageError("--client \(printable(client)) is not an IP address such as 203.0.113.9")
         }
         guard let url = parsed.operands.last, url.contains("://") else {
             throw UsageError(
-                "\(printable(parsed.operands.last ?? "")) is no address as in https://example.org/api")
+                "\(printable(parsed.operands.last ?? "")) is not a URL such as https://example.org/api")
         }
         let method = parsed.operands.count == 2 ? parsed.operands[0] : "GET"
         let request = ExplainedRequest(method: method, url: url, headers: parsed.list("-H"), client: address)

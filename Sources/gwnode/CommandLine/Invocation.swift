@@ -239,7 +239,7 @@ package enum Invocation: Equatable, Sendable {
         let document = CachePurgeDocument(
             path: parsed.operands.first, tag: parsed.value("--tag"), all: parsed.has("--all") ? true : nil)
         guard document.purge != nil else {
-            throw UsageError("cache purge needs one of a path such as /images, --tag TAG and --all")
+            throw UsageError("cache purge needs exactly one of: a path such as /images, --tag TAG, or --all")
         }
         return document
     }

@@ -27,7 +27,7 @@ enum BackendCommands {
                 isConfirmed: isConfirmed)
         }
         guard let body = try? JSONEncoder().encode(BackendModeDocument(mode: mode)) else {
-            preconditionFailure("a document of one text is always encodable")
+            preconditionFailure("encoding a document with one string cannot fail")
         }
         for name in upstreams {
             let backend = "\(PercentEncoding.encode(name))/\(PercentEncoding.encode(address.description))"

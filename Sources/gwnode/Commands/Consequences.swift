@@ -24,7 +24,7 @@ package enum Consequences {
         let names = left.map(\.name).joined(separator: ", ")
         return [
             left.count == 1
-                ? "\(names) will be the only node: if it fails, clients get no answer"
+                ? "\(names) will be the only node: if it fails, clients get no response"
                 : "\(left.count) voters remain (\(names)): if one more fails, there is no quorum, and no node holds "
                     + "the virtual addresses"
         ]

@@ -41,7 +41,7 @@ enum ConsumerCommands {
     /// Creates an API key and prints it alone on the last line of the output, so that scripts can extract it.
     static func makeKey(_ client: ClusterClient, _ name: String) throws(CommandFailure) -> ExitCode {
         let answer = try client.ask(for: NewKeyDocument.self, .post("\(path(of: name))/keys", []))
-        Terminal.write(printable("New key for \(name). It is shown only now:") + "\n")
+        Terminal.write(printable("New key for \(name). It will not be shown again:") + "\n")
         Terminal.write(printable(answer.key) + "\n")
         return .success
     }

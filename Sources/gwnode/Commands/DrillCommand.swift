@@ -16,7 +16,7 @@ enum DrillCommand {
             throw CommandFailure(.failure, "\(error); \(error.cure)")
         }
         let place =
-            status.virtualAddresses.count == 1 ? "http://\(service)/" : "an address of its, port \(service.port),"
+            status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
         Terminal.write(
             printable(
                 "\(kind.rawValue) of cluster \(status.cluster)'s leader; a test client requests \(place) every 5 ms")
@@ -80,7 +80,7 @@ enum DrillCommand {
         guard spare * 2 > voters.count else {
             throw CommandFailure(
                 .failure,
-                "only \(spare) of \(voters.count) voters would remain, which is no quorum; see `gwnode status`")
+                "only \(spare) of \(voters.count) voters would remain, which is not a quorum; see `gwnode status`")
         }
         if kind == .cut, isOnOneMachine(status) {
             throw CommandFailure(
@@ -106,7 +106,7 @@ enum DrillCommand {
             "would \(kind.deed) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
         guard isatty(STDIN_FILENO) == 1 else { throw CommandFailure(.failure, "\(plan); add --yes to confirm") }
-        Terminal.write("\(plan). Do it? [y/N] ")
+        Terminal.write("\(plan). Continue? [y/N] ")
         guard readLine()?.lowercased() == "y" else { throw CommandFailure(.failure, "canceled; nothing was changed") }
     }
 }

@@ -44,7 +44,7 @@ enum EventsCommand {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         guard let data = try? encoder.encode(event) else {
-            preconditionFailure("documents hold no number that JSON can not express")
+            preconditionFailure("documents contain only values that JSON can encode")
         }
         return String(decoding: data, as: UTF8.self)
     }

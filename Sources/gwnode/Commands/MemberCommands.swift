@@ -43,7 +43,7 @@ enum MemberCommands {
     ) throws(CommandFailure) -> ExitCode {
         let member = try client.member(node)
         try Consent.obtain(
-            for: "Remove \(member.name) for good", Consequences.removing(member, from: try client.status()),
+            for: "Permanently remove \(member.name)", Consequences.removing(member, from: try client.status()),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.ask(.delete("/v1/members/\(member.id)"))
@@ -58,7 +58,7 @@ enum MemberCommands {
 
     static func encoded(_ document: some Encodable) -> [UInt8] {
         guard let data = try? JSONEncoder().encode(document) else {
-            preconditionFailure("documents hold no number that JSON can not express")
+            preconditionFailure("documents contain only values that JSON can encode")
         }
         return Array(data)
     }

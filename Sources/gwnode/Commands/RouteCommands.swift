@@ -28,7 +28,7 @@ enum RouteCommands {
         let body = MemberCommands.encoded(RouteWeightDocument(weight: edit.weight))
         let call = AdminCall.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
         guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
-            throw CommandFailure(.failure, "the node's answer names no revision; see `gwnode status`")
+            throw CommandFailure(.failure, "the node's response has no revision; see `gwnode status`")
         }
         Terminal.write(
             printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)")

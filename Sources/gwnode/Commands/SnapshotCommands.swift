@@ -8,7 +8,7 @@ enum SnapshotCommands {
         _ client: ClusterClient, to file: String, _ consistency: AdminServices.Consistency
     ) throws(CommandFailure) -> ExitCode {
         let answer = try client.ask(.get("/v1/snapshot", [], consistency))
-        let archive = try decoded(answer.body, from: "the node's answer")
+        let archive = try decoded(answer.body, from: "the node's response")
         if file.hasSuffix("/") { throw CommandFailure(.failure, "\(file) is a directory; name a file in it") }
         let isPiped = File.isStandardOutput(file)
         try File.write(answer.body, to: file)
@@ -27,7 +27,7 @@ enum SnapshotCommands {
             ("cluster", archive.cluster), ("taken", "\(archive.takenAt) at node \(archive.takenBy)"),
             ("configuration", "revision \(archive.revision)"), ("keys", "\(archive.keyCount)"),
             ("members", members), ("entry", "\(archive.index), term \(archive.term)"),
-            ("state", "\(archive.state.count) bytes, whole"),
+            ("state", "\(archive.state.count) bytes, intact"),
         ]
         for (name, value) in rows { table.add([.init(name, .heading), .init(value)]) }
         Terminal.write(table.lines(coloured: Terminal.isColoured).map { $0 + "\n" }.joined())

@@ -23,7 +23,7 @@ enum Demo {
     private static func run(directory: String?, basePort: UInt16) throws(DemoFailure) {
         let signals = try stopSignals()
         if let occupied = DemoLayout.occupiedAddress(basePort: basePort) {
-            throw DemoFailure("\(occupied); stop what listens there or choose other ports with --base-port N")
+            throw DemoFailure("\(occupied); stop that listener or choose other ports with --base-port N")
         }
         let isTemporary = directory == nil
         let folder: String

@@ -15,7 +15,7 @@ struct DemoEvents {
 
     private func leadership(_ old: StatusDocument, _ new: StatusDocument) -> [String] {
         guard old.leader != new.leader || old.term != new.term else { return [] }
-        guard let leader = new.leader else { return new.quorum || !old.quorum ? [] : ["no quorum: nobody leads"] }
+        guard let leader = new.leader else { return new.quorum || !old.quorum ? [] : ["no quorum: there is no leader"] }
         let pid = new.nodes.first { $0.id == leader }?.pid.map { " (pid \($0))" } ?? ""
         return ["elected: \(name(leader, new))\(pid) leads term \(new.term)"]
     }
@@ -24,7 +24,7 @@ struct DemoEvents {
         new.virtualAddresses.compactMap { address in
             let before = old.virtualAddresses.first { $0.address == address.address }?.holder
             guard before != address.holder else { return nil }
-            guard let holder = address.holder else { return "VIP withdrawn: nobody holds \(address.address)" }
+            guard let holder = address.holder else { return "VIP withdrawn: no node holds \(address.address)" }
             return "VIP moved: \(name(holder, new)) holds \(address.address)"
         }
     }

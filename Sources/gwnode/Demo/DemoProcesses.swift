@@ -84,10 +84,10 @@ struct DemoProcesses {
                 let (title, member) = (members[index].title, members[index])
                 do throws(DemoFailure) {
                     members[index] = try made(title, member.arguments, log: member.log)
-                    lines.append("started again: \(title) (pid \(members[index].process.pid))")
+                    lines.append("restarted: \(title) (pid \(members[index].process.pid))")
                 } catch {
                     members[index].absentSince = now
-                    lines.append("\(title) can not be started again: \(error)")
+                    lines.append("cannot restart \(title): \(error)")
                 }
             }
         }

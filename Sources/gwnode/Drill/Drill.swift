@@ -208,7 +208,7 @@ final class Drill {
             for request in probe.takeEnded() { answers = request.isAnswered ? answers + 1 : 0 }
             if Instant.now() > deadline {
                 throw .failed(
-                    "http://\(service)/ does not answer; is this machine on the same network?")
+                    "http://\(service)/ does not respond; is this machine on the same network?")
             }
             try interruption.wait(milliseconds: 10)
         }
@@ -221,7 +221,7 @@ final class Drill {
             let status = try? client.status()
             if let status, Self.isHealthy(status), isAsWanted(status) { return status }
             if Instant.now() > deadline {
-                let state = status.map { StatusVerdict($0).line } ?? "no node answers"
+                let state = status.map { StatusVerdict($0).line } ?? "no node responds"
                 throw .failed("the cluster was not healthy after \(Self.healthLimit): \(state)")
             }
             try interruption.wait(milliseconds: 50)

@@ -18,7 +18,7 @@ enum ProxyText {
     private static func next(_ directory: String?) -> String {
         guard let directory else {
             return
-                "Nothing is kept. To keep configuration files, and to build a cluster from them, add --directory DIR."
+                "Nothing is saved. Add --directory DIR to keep the configuration files and grow them into a cluster."
         }
         let (node, gateway) = ("\(directory)/\(ProxyPlan.nodeName)", "\(directory)/\(ProxyPlan.gatewayName)")
         return """
@@ -29,6 +29,6 @@ enum ProxyText {
     }
 
     static func absence(_ backend: HostPort, _ obstacle: String) -> String {
-        "\(backend) is not reachable yet (\(obstacle)). It gets requests as soon as it is."
+        "\(backend) is not reachable yet (\(obstacle)). It will get requests as soon as it is up."
     }
 }

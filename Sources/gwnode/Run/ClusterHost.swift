@@ -97,7 +97,7 @@ final class ClusterHost: ConsensusHost {
         try? whole.apply(entries)
         presumed = whole
         served.presume(whole.state.cluster)
-        Log.info("raft: the commit index is not on disk; serving by the whole log until a leader is known")
+        Log.info("raft: the commit index is not on disk; serving from the entire log until a leader is known")
     }
 
     func snapshotEncoder() -> SnapshotEncoder {
@@ -265,7 +265,7 @@ final class ClusterHost: ConsensusHost {
                 clusterHasChanged = true
             }
         } catch {
-            Log.debug("report of node \(node) can not be read: \(error)")
+            Log.debug("cannot decode the report of node \(node): \(error)")
         }
     }
 
@@ -282,7 +282,7 @@ final class ClusterHost: ConsensusHost {
             case nil: migration?.received(try MigrationNote(decoding: note), from: node)
             }
         } catch {
-            Log.debug("a note of node \(node) can not be read: \(error)")
+            Log.debug("cannot decode a message from node \(node): \(error)")
         }
     }
 

@@ -69,7 +69,7 @@ final class LimitKeeper: Sendable {
                     do throws(DecodingFault) {
                         agent.received(try LimitNote(decoding: bytes), from: node, at: now)
                     } catch {
-                        Log.debug("limits: a note of node \(node) can not be read: \(error)")
+                        Log.debug("limits: cannot decode a message from node \(node): \(error)")
                     }
                 case .stop:
                     limiter.end()

@@ -134,7 +134,7 @@ import Testing
         let (steps, run) = try play(Self.begin + [("POST /authz", 200, [], dns)], try Self.wish())
         #expect(steps.last == "failed: the ACME server could not verify the name: no A record")
         guard case .failed(let failure) = run.step else { return }
-        #expect(failure.endsOrder && failure.help.hasPrefix("let the DNS records of the name point to this cluster"))
+        #expect(failure.endsOrder && failure.help.hasPrefix("point the DNS records of the name only to this cluster"))
 
         let limited: Line = ("POST /orders", 429, [("Retry-After", "7200")], Self.problem("rateLimited", "too many"))
         let (_, other) = try play(Self.begin.dropLast() + [limited], try Self.wish())
@@ -146,13 +146,13 @@ import Testing
 
         let strict = Self.directory.dropLast() + #","meta":{"externalAccountRequired":true}}"#
         let (refused, _) = try play([("GET /directory", 200, [], String(strict))], try Self.wish())
-        #expect(refused == ["failed: the ACME server needs an external account"])
+        #expect(refused == ["failed: the ACME server requires an external account"])
         let account = ACMERun.ExternalAccount(id: "k1", key: [1, 2, 3])
         let (bound, _) = try play([("GET /directory", 200, [], String(strict))], try Self.wish(external: account))
         #expect(bound == ["asks HEAD /nonce"])
         let (html, _) = try play([("GET /directory", 200, [], "<html>")], try Self.wish())
         #expect(
-            html == ["failed: unexpected answer of the ACME server: no ACME directory at https://ca.test/directory"])
+            html == ["failed: unexpected response from the ACME server: no ACME directory at https://ca.test/directory"])
         let (none, _) = try play(
             Self.begin + [("POST /authz", 200, [], #"{"status":"pending","challenges":[{"type":"dns-01"}]}"#)],
             try Self.wish())

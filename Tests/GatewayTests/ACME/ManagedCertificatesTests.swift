@@ -151,13 +151,13 @@ import Testing
 
     @Test(arguments: [
         ("{}", "listeners[1].tls: there is no certificate; add certificates or acme"),
-        ("{ acme: { names: [\"*.a.org\"] } }", "\"*.a.org\" is a wildcard; use certificates for wildcards"),
+        ("{ acme: { names: [\"*.a.org\"] } }", "\"*.a.org\" is a wildcard; list wildcard certificate files in certificates"),
         ("{ acme: { names: [\"10.0.0.1\"] } }", "\"10.0.0.1\" is not a host name"),
-        ("{ acme: { directory: \"http://ca.test/\" } }", "\"http://ca.test/\" is not an https address"),
+        ("{ acme: { directory: \"http://ca.test/\" } }", "\"http://ca.test/\" is not an https URL"),
         ("{ acme: { email: \"ops\" } }", "\"ops\" is not an email address"),
         (
             "{ acme: {}, certificates: [{ certificate: \"/a\", key: \"/b\" }] }",
-            "listeners[1].tls.acme: with certificates, acme needs names"
+            "listeners[1].tls.acme: acme needs names when certificates is also set"
         ),
     ])
     func mistakesAreNamed(tls: String, problem: String) throws {

@@ -47,7 +47,7 @@ import Testing
     @Test(arguments: [
         ("\"app.internal\"", "\"app.internal\" is not an address and port"),
         ("\"app:80\", \"app:80\"", "\"app:80\" is listed twice"),
-        ("{ service: \"app.internal\" }", "is not the name of a service; use a service such as"),
+        ("{ service: \"app.internal\" }", "is not an SRV service name; use a service such as"),
         ("{ service: \"_http._tcp.app\", weight: 2 }", "weight: unknown key"),
         ("{ weight: 2 }", "address: missing; use an address and port such as"),
     ]) func mistakesAreNamed(backends: String, expected: String) {

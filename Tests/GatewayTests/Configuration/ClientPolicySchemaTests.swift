@@ -9,7 +9,7 @@ import Testing
         ),
         (
             "limits: {headBytes: 4096}",
-            "clients.limits.requestLineBytes: longer than the whole head; use at most headBytes"
+            "clients.limits.requestLineBytes: larger than the limit for the whole head; use at most headBytes"
         ),
         (
             "timeouts: {head: '1ms'}",

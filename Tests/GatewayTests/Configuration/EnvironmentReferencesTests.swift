@@ -57,9 +57,9 @@ private func problems(_ text: String) -> [String] {
         #expect(
             problems("{\n  a: \"${GONE}\", b: \"${PORT}\",\n  c: '${GONE2}'\n}") == [
                 "f.json5:2:7: environment: the environment variable GONE is not set; "
-                    + "set it, or write $${GONE} for the text ${GONE}",
+                    + "set it, or write $${GONE} for a literal ${GONE}",
                 "f.json5:3:7: environment: the environment variable GONE2 is not set; "
-                    + "set it, or write $${GONE2} for the text ${GONE2}",
+                    + "set it, or write $${GONE2} for a literal ${GONE2}",
             ])
     }
 

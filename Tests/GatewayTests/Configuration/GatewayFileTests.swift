@@ -323,6 +323,6 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         let lines = problems(
             in: file(listeners: "[{name: 'web', port: 80}]", routes: "[\(String(repeating: "1,", count: 500))]"))
         #expect(lines.count == 101)
-        #expect(lines.last?.hasSuffix("file: 400 more problems from here on; correct the ones before first") == true)
+        #expect(lines.last?.hasSuffix("file: 400 more problems from here on; fix the earlier ones first") == true)
     }
 }

@@ -53,11 +53,11 @@ private func describe(_ value: JSON5Value) -> String {
         ("'a\nb'", "0: the string that begins here is not closed on its line; expected a ' at its end"),
         ("'a", "0: the string that begins here is not closed on its line; expected a ' at its end"),
         ("'a\\", "0: the string that begins here is not closed on its line; expected a ' at its end"),
-        (#"'\1'"#, "1: octal escapes are not JSON5; use \\x and two hexadecimal digits"),
-        (#"'\01'"#, "1: octal escapes are not JSON5; use \\x and two hexadecimal digits"),
-        (#"'\x4'"#, "1: an escape that is too short; expected 2 hexadecimal digits"),
-        (#"'\uD83D'"#, "1: half of a surrogate pair; write both halves, as in \\uD83D\\uDE00"),
-        (#"'\uDE00\uD83D'"#, "1: half of a surrogate pair; write both halves, as in \\uD83D\\uDE00"),
+        (#"'\1'"#, "1: JSON5 has no octal escapes; use \\x and two hexadecimal digits"),
+        (#"'\01'"#, "1: JSON5 has no octal escapes; use \\x and two hexadecimal digits"),
+        (#"'\x4'"#, "1: incomplete escape sequence; expected 2 hexadecimal digits"),
+        (#"'\uD83D'"#, "1: unpaired surrogate; write both halves, as in \\uD83D\\uDE00"),
+        (#"'\uDE00\uD83D'"#, "1: unpaired surrogate; write both halves, as in \\uD83D\\uDE00"),
     ])
     func strings(text: String, expected: String) { #expect(parsed(text) == expected) }
 
@@ -77,7 +77,7 @@ private func describe(_ value: JSON5Value) -> String {
         ("[yes]", "1: the word \"yes\" without quotes; put a string in quotes"),
         ("{a: 10s}", "4: `s` inside a number; use a number alone, or a string in quotes such as \"500ms\""),
         ("127.0.0.1", "0: `.` inside a number; use a number alone, or a string in quotes such as \"500ms\""),
-        ("010", "0: a number with a leading zero; leave the zero out; hexadecimal begins with 0x"),
+        ("010", "0: a number with a leading zero; remove the zero, or use 0x for hexadecimal"),
         ("0x", "0: \"0x\" is not a number; expected digits"), (".", "0: \".\" is not a number; expected digits"),
         ("1e", "0: an exponent without digits; write it as in 1e3"),
         ("-a", "0: a sign without a number; expected digits after it"),

@@ -73,7 +73,7 @@ private func problems(in text: String) -> [String] {
         let alone = "[{id: 1, name: 'gw1', raft: '10.0.0.1:8101', admin: '10.0.0.1:8091'}]"
         #expect(
             problems(in: file(peers: alone, rest: "join: true"))
-                == ["join: no peer can tell this node about the cluster; add the current voters to peers"])
+                == ["join: peers lists no other node to join; add the current voters to peers"])
     }
 
     @Test func accessLogIsOffOrGoesSomewhere() throws {
@@ -107,7 +107,7 @@ private func problems(in text: String) -> [String] {
     }
 
     @Test(arguments: [
-        (file(node: "{id: 4, name: 'gw4'}"), "node.id: there is no peer of id \"4\"; use one of \"1\", \"2\", \"3\""),
+        (file(node: "{id: 4, name: 'gw4'}"), "node.id: there is no peer with id \"4\"; use one of \"1\", \"2\", \"3\""),
         (
             file(node: "{id: 1, name: 'gw2'}"),
             "node: the peer with this id has another name; use the same id and name here and among the peers"

@@ -34,8 +34,8 @@ import Testing
     func unusualPathsAreFine(_ path: String) throws { #expect(try advice(path) == []) }
 
     @Test(arguments: [
-        ("proxy_pass", "a route names an upstream in upstream, and the upstream its servers in backends"),
-        ("strip_path", "a route changes the path for its backends by rewrite"),
+        ("proxy_pass", "set upstream on the route, and list the servers in the upstream's backends"),
+        ("strip_path", "set rewrite on a route to change the path"),
         ("upstraem", "did you mean \"upstream\"?"),
     ])
     func keysOfOthersAreAnsweredWithWhereItIs(_ key: String, _ answer: String) {

@@ -118,6 +118,6 @@ import Testing
         }
         #expect(try MemoryHandshake(client(secrets.pair("issuing").certificate), secrets.server()).fault == nil)
         let stranger = try MemoryHandshake(client(secrets.authorityFile), secrets.server())
-        #expect(stranger.fault == .alert && stranger.explanation.hasPrefix("it gave up: unknown CA; "))
+        #expect(stranger.fault == .alert && stranger.explanation.hasPrefix("it sent a fatal alert: unknown CA; "))
     }
 }

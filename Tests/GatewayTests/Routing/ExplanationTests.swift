@@ -37,16 +37,16 @@ import Testing
         #expect(document.status == 400 && document.route == "api" && document.head == nil)
         #expect(
             decisions(document).last == "readings: a backend that decodes slashes and ignores letter case reads "
-                + "/v1/admin/users, which belongs to the route \"api.org /v1/admin\" with other access rules; if the "
-                + "backends do not, leave \"slashes\" or \"case\" out of this route's pathReadings")
+                + "/v1/admin/users, which belongs to the route \"api.org /v1/admin\" with other access rules; if your "
+                + "backends do not, remove \"slashes\" or \"case\" from this route's pathReadings")
     }
 
     @Test func whatABackendGetsIsShown() throws {
         let document = try explain("http://api.org/v1/users?a=1", headers: ["X-Debug: 1", "X-Env: b"])
         #expect(
             decisions(document) == [
-                "listener: http, port 80", "route: api: its host, the longest path /v1",
-                "addresses: 192.0.2.1 is served",
+                "listener: http, port 80", "route: api: matching host, longest prefix /v1",
+                "addresses: 192.0.2.1 is allowed",
                 "backend: 10.0.0.1:80 of a",
             ])
         let head = try #require(document.head)
@@ -56,11 +56,11 @@ import Testing
     }
 
     @Test(arguments: [
-        ("http://api.org/v1", "203.0.113.1", 403, "addresses: 203.0.113.1 is refused"),
+        ("http://api.org/v1", "203.0.113.1", 403, "addresses: 203.0.113.1 is denied"),
         ("https://api.org/old/a?b", "192.0.2.1", 307, "redirect: 307 to /v1/a?b"),
-        ("http://api.org/down", "192.0.2.1", 503, "respond: the gateway answers with 503"),
-        ("http://b.org/", "192.0.2.1", 404, "route: none takes the request"),
-        ("http://api.org:81/", "192.0.2.1", 308, "listener: plain, port 81: everything is redirected to https"),
+        ("http://api.org/down", "192.0.2.1", 503, "respond: the gateway responds with 503"),
+        ("http://b.org/", "192.0.2.1", 404, "route: no route matches the request"),
+        ("http://api.org:81/", "192.0.2.1", 308, "listener: plain, port 81: redirects all requests to https"),
     ])
     func whatTheGatewayAnswersItself(url: String, client: String, status: Int, last: String) throws {
         let document = try explain(url, client: client)
@@ -102,7 +102,7 @@ import Testing
         #expect(document.status == status && decisions(document).last == last)
         #expect(document.head?.contains { $0.hasPrefix("Authorization") } != true)
         if status == nil {
-            #expect(decisions(document).contains("authentication: if it is right, the password of bob"))
+            #expect(decisions(document).contains("authentication: if correct, the password of bob"))
             #expect(document.head?.contains("X-Who: bob") == true)
         }
     }
@@ -111,8 +111,8 @@ import Testing
         let document = try explain("http://api.org/new")
         #expect(
             decisions(document).suffix(4) == [
-                "split: 192.0.2.1 belongs to b", "mirror: 100 % of the requests are copied to a",
-                "compression: none that the client accepts",
+                "split: 192.0.2.1 is assigned to b", "mirror: 100 % of the requests are copied to a",
+                "compression: the client accepts none of the encodings",
                 "backend: one of 10.0.0.2:80, 10.0.0.3:80 of b, by round-robin",
             ])
     }

@@ -98,7 +98,7 @@ struct StrangerTests {
         let met = memory(of: StartHistory(marks: [1, 2]))
         let older = try Peer(1, registry: registry, memory: met)
         #expect(try !connects(older, Peer(2, starts: StartHistory(marks: [1, 7]))))
-        #expect(older.transport.peers(at: .now())[0].refusal?.contains("set back to an older copy") == true)
+        #expect(older.transport.peers(at: .now())[0].refusal?.contains("rolled back to an older copy") == true)
         let same = try Peer(1, registry: registry, memory: met)
         #expect(try connects(same, Peer(2, starts: StartHistory(marks: [1, 2, 3]))))
         #expect(same.transport.memory.nodes[NodeID(2)]?.start == .init(number: 3, mark: 3))

@@ -52,8 +52,8 @@ private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
 
     /// Each invalid response fails promptly, with an error that gives the reason.
     @Test(arguments: [
-        ("", "it closed the connection before the response was complete"),
-        ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab", "it closed the connection before the response was complete"),
+        ("", "the server closed the connection before the response was complete"),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab", "the server closed the connection before the response was complete"),
         ("SSH-2.0-OpenSSH\r\n\r\n", "not a gwnode admin API: the status line is not 'HTTP/1.x code reason'"),
         (
             "HTTP/1.1 200 OK\r\nContent-Length: 99999999999\r\n\r\n",

@@ -24,7 +24,7 @@ extension AdminHandler {
         of name: String, to password: String, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         guard let hash = PasswordHash(of: password) else {
-            return respond(.problem(503, "there is too little memory to hash a password", isRetryable: true))
+            return respond(.problem(503, "not enough memory to hash the password", isRetryable: true))
         }
         change(name, .setPassword(hash), author: author, respond)
     }

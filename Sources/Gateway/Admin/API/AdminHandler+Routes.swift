@@ -23,8 +23,8 @@ extension AdminHandler {
             let configuration = try? GatewayConfiguration.reading(Array(source.utf8), file: "", of: .stored).value
         else {
             return .problem(
-                409, "there is no configuration in force that this version of gwnode can read",
-                right: "apply one, or ask a node of the newest version")
+                409, "there is no active configuration that this version of gwnode can read",
+                right: "apply one, or query a node that runs the newest version")
         }
         do throws(SampleRequest.Fault) {
             return .json(
@@ -35,8 +35,8 @@ extension AdminHandler {
         } catch {
             return switch error {
             case .noAddress(let text):
-                .problem(400, "\(text) is no address", right: "write it as https://example.org/api")
-            case .refused(let fault): .problem(400, "the gateway refuses such a request: \(fault)")
+                .problem(400, "\(text) is not a valid URL", right: "write it like https://example.org/api")
+            case .refused(let fault): .problem(400, "the gateway would reject this request: \(fault)")
             }
         }
     }

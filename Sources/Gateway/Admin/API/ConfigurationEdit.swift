@@ -32,7 +32,7 @@ package enum ConfigurationEdit: Sendable {
         case .ambiguousRoute(let name, let known):
             .problem(
                 409, "several routes with a split are called \(name)",
-                right: "say more of it, as in \(known.joined(separator: " or ")), or give it a name")
+                right: "be more specific, as in \(known.joined(separator: " or ")), or name the route")
         case .unknownUpstream(let name, let route, let known):
             .problem(
                 404, "the split of \(route) has no upstream \(name)", right: Suggestion.text(for: name, among: known))
@@ -42,7 +42,7 @@ package enum ConfigurationEdit: Sendable {
 
     private static var unreadable: AdminResponse {
         .problem(
-            409, "this version of gwnode cannot read the configuration in force",
-            right: "ask a node that runs the newest version, or apply a complete configuration")
+            409, "this version of gwnode cannot read the active configuration",
+            right: "send the request to a node that runs the newest version, or apply a complete configuration")
     }
 }

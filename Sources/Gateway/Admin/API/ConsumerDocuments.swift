@@ -38,7 +38,7 @@ package struct ConsumerDocument: Codable, Sendable, DescribedDocument {
     static var properties: [String: [String: JSONValue]] {
         [
             "groups": [
-                "description": "Groups that routes can name. Default: none.",
+                "description": "The groups that the consumer belongs to. Routes can refer to them. Default: none.",
                 "maxItems": .integer(Consumers.Limit.groups),
             ]
         ]

@@ -55,7 +55,7 @@ extension NewMemberDocument: DescribedDocument {
         let address: [String: JSONValue] = ["description": "HOST:PORT.", "examples": ["10.0.0.4:8101"]]
         return [
             "name": ["pattern": "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$"], "raft": address, "admin": address,
-            "votes": ["description": "Whether it shall vote once it has caught up."],
+            "votes": ["description": "Whether the node becomes a voter once it has caught up."],
         ]
     }
 }

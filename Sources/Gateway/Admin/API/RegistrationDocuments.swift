@@ -18,15 +18,15 @@ package struct RegistrationDocument: Codable, Sendable, DescribedDocument {
         let (times, weights) = (Registrations.timesToLive, BackendEdit.weights)
         return [
             "address": [
-                "description": "Where it is reached, as in 10.0.0.1:8080 or [fd00::1]:8080.",
+                "description": "The backend's address, such as 10.0.0.1:8080 or [fd00::1]:8080.",
                 "examples": ["10.0.0.9:8080"],
             ],
             "ttlSeconds": [
-                "description": "For which it stays without a renewal.", "minimum": .integer(times.lowerBound),
+                "description": "How long the registration lasts unless it is renewed.", "minimum": .integer(times.lowerBound),
                 "maximum": .integer(times.upperBound),
             ],
             "weight": [
-                "description": "Its share; 1 unless given.", "minimum": .integer(weights.lowerBound),
+                "description": "The load-balancing weight. Default: 1.", "minimum": .integer(weights.lowerBound),
                 "maximum": .integer(weights.upperBound),
             ],
         ]

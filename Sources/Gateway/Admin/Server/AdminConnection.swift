@@ -160,7 +160,7 @@ package final class AdminConnection {
         switch phase {
         case .reading where reader.isInsideRequest:
             closesAfterAnswer = true
-            queue(.problem(408, "the request was incomplete after its timeout"), at: now)
+            queue(.problem(408, "timed out waiting for the complete request"), at: now)
         case .answering:
             closesAfterAnswer = true
             queue(.problem(504, "the node timed out; a change may still take effect"), at: now)

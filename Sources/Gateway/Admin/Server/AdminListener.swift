@@ -71,7 +71,7 @@ final class AdminListener: Sendable {
     }
 
     private static func name(ofUser id: UInt32?) -> String {
-        guard let id else { return "a user of this machine" }
+        guard let id else { return "a local user" }
         guard let entry = getpwuid(id), let name = entry.pointee.pw_name else { return "user \(id)" }
         return "user \(String(cString: name))"
     }

@@ -180,7 +180,7 @@ final class AdminLoop: @unchecked Sendable {
     ) {
         guard live.watchers.count < AdminLimits.streams else {
             let problem = AdminResponse.problem(
-                503, "this node already serves \(AdminLimits.streams) streams", right: "close one, or ask another node")
+                503, "this node already serves \(AdminLimits.streams) streams", right: "close one, or use another node")
             return connection.answer(problem, at: now)
         }
         connection.beginStream(response, at: now)

@@ -54,7 +54,7 @@ package enum Judgement {
         return [
             Finding(
                 subject: "configuration", severity: .outage, what: "the cluster has no gateway configuration",
-                effect: "clients get no answer", command: "gwnode config apply FILE")
+                effect: "clients get no response", command: "gwnode config apply FILE")
         ]
     }
 
@@ -74,7 +74,7 @@ package enum Judgement {
             return Finding(
                 subject: subject, severity: .outage,
                 what: what + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
-                effect: "clients of this address get no answer", command: "gwnode events")
+                effect: "clients of this address get no response", command: "gwnode events")
         }
     }
 
@@ -99,7 +99,7 @@ package enum Judgement {
         return status.nodes.filter { !$0.alive }.map { node in
             let effect =
                 !status.quorum || node.member != .voter
-                ? "clients of this node's own address get no answer"
+                ? "clients of this node's own address get no response"
                 : spare > 0
                     ? "the other nodes serve clients; the cluster tolerates \(counted(spare, "more failure"))"
                     : "the other nodes serve clients; one more failure is an outage"
@@ -136,7 +136,7 @@ package enum Judgement {
             guard let problem = certificate.problem else { return nil }
             let valid = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
             let effect =
-                valid.map { "the present one stays in use until \($0.prefix(10))" } ?? "its HTTPS clients are refused"
+                valid.map { "the current certificate stays in use until \($0.prefix(10))" } ?? "its HTTPS clients are refused"
             return Finding(
                 subject: "ACME certificate \(certificate.name)", severity: valid == nil ? .outage : .warning,
                 what: "no new certificate for \(certificate.name): \(problem)",

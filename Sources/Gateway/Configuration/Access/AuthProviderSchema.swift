@@ -11,7 +11,7 @@ extension Field where Value == [AuthProvider] {
     static var authProviders: Field {
         .optional(
             "authProviders", .array(of: .authProvider, count: 0...GatewayConfiguration.Limit.authProviders),
-            default: [], "Further ways to authenticate, for the auth of routes, beside \"key\" and \"basic\"."
+            default: [], "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
         ).since(.second).definingNames.example(
             "[{ name: \"accounts\", type: \"jwt\", issuer: \"https://id.example.org\", audiences: [\"shop\"], "
                 + "keys: \"https://id.example.org/jwks.json\" }]")
@@ -26,15 +26,15 @@ extension Schema where Value == AuthProvider {
                 name, type,
                 .required(
                     "header", Schema<String>.headerName(isFree: HeaderEdits.isFreeInRequests),
-                    "Header with the key of a consumer. No other header is used."
+                    "Request header that carries the consumer's API key. Other headers are ignored."
                 ).example("\"X-Token\""),
                 make: { name, _, header in AuthProvider(name: name, .key(header: header)) })
         case .jwt:
             object(of: FieldGroup(name, type, make: { name, _ in name }), .token) { name, settings in
                 AuthProvider(name: name, .token(settings))
             }.rule(
-                at: "keys", \.hasKeysForItsAlgorithms, wrong: "no key is for one of the algorithms",
-                right: "set algorithms; those with a shared secret begin with HS"
+                at: "keys", \.hasKeysForItsAlgorithms, wrong: "no key matches an accepted algorithm",
+                right: "set algorithms; a shared secret needs HS256, HS384 or HS512"
             ).rule(
                 at: "groupSeparators", \.hasClaimForItsSeparators, wrong: "has no effect without groupsClaim",
                 right: "set groupsClaim, or remove it")
@@ -50,14 +50,14 @@ extension Schema where Value == AuthProvider {
             "name",
             .name.distinct().rule(
                 { if case .provider = AuthMethod($0) { true } else { false } },
-                wrong: "is built in", right: "use another name"), "Name, for the auth of routes.")
+                wrong: "is built in", right: "use another name"), "Name by which routes refer to the provider in auth.")
     }
 
     private static var type: Field<ProviderWord> {
         .required(
             "type", .choice,
-            "\"key\": keys of consumers, in a header of your choice. \"jwt\": JSON Web Tokens of an issuer, such as an OpenID "
-                + "Connect provider. \"forward\": another server decides, such as oauth2-proxy.")
+            "\"key\": consumer API keys in a custom header. \"jwt\": JSON Web Tokens, such as those of an OpenID "
+                + "Connect provider. \"forward\": ask an external auth server such as oauth2-proxy.")
     }
 }
 

@@ -3,21 +3,21 @@ extension FieldGroup where Value == ForwardSettings {
     static let forward = FieldGroup(
         .required(
             "upstream", .name.reference(to: "upstreams[].name", "upstream"),
-            "Upstream that decides. Status 2xx lets the request in."
+            "Upstream of the auth server. A 2xx response allows the request."
         ).example("\"sso\""),
         .optional(
             "path", Schema<String>.requestTarget, default: "/",
-            "Path of the decision. It is requested with GET, the client's headers, and no body."
+            "Path to request from the auth server. gwnode sends a GET with the client's headers and no body."
         ).example("\"/oauth2/auth\""),
         .optional(
             "copyHeaders",
             .array(of: .headerName(isFree: HeaderEdits.isFreeForIdentity).distinct(), count: 0...16),
             default: [],
-            "Headers of its response that the backends get. The first one is the consumer's name, called NAME/VALUE."
+            "Headers to copy from the auth response to the backend. The first names the consumer, as PROVIDER/VALUE."
         ).example("[\"X-Auth-Request-User\"]"),
         .optional(
             "signIn", Schema<RequestText>.signInTarget,
-            "Where browsers are sent that have not signed in. {url} is the requested URL. Default: they get 401."
+            "Where to redirect browsers that are not signed in. {url} is the requested URL. Default: respond with 401."
         ).example("\"/oauth2/start?rd={url}\""),
         make: { ForwardSettings(upstream: $0, path: $1, copyHeaders: $2, signIn: $3) })
 }

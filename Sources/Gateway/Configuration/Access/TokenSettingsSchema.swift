@@ -13,21 +13,21 @@ extension FieldGroup where Value == TokenSettings {
         })
 
     private static var issuer: Field<String?> {
-        .optional("issuer", Schema<String>.claimText, "Value that the claim iss must have. Default: any.")
+        .optional("issuer", Schema<String>.claimText, "Required value of the iss claim. Default: any issuer.")
             .example("\"https://id.example.org\"")
     }
 
     private static var audiences: Field<[String]> {
         .optional(
             "audiences", .array(of: .claimText.distinct(), count: 0...16), default: [],
-            "The claim aud must contain one of these. Default: any, also tokens for other services."
+            "The aud claim must contain one of these. Default: any audience, even tokens meant for other services."
         ).example("[\"shop\"]")
     }
 
     private static var keys: Field<TokenSettings.Keys> {
         .required(
             "keys", .tokenKeys,
-            "Keys of the issuer: the URL or file of a JWK set, or the keys themselves, as a JWK set or in PEM."
+            "Keys that verify token signatures: the URL or path of a JWK set, or an inline JWK set or PEM public key."
         ).example("\"https://id.example.org/jwks.json\"")
     }
 
@@ -35,45 +35,45 @@ extension FieldGroup where Value == TokenSettings {
         .optional(
             "algorithms", .array(of: .choice.distinct { $0.rawValue }, count: 1...TokenAlgorithm.allCases.count),
             default: .withPublicKeys,
-            "Accepted algorithms. Those that begin with HS need a shared secret, and must be listed.")
+            "Accepted signature algorithms. The HS algorithms use a shared secret and must be listed explicitly.")
     }
 
     private static var leeway: Field<Nanoseconds> {
         .optional(
             "leeway", .duration(from: .zero, to: .seconds(600)), default: .seconds(60),
-            "How far the clocks may differ when exp and nbf are checked.")
+            "Clock skew to tolerate when checking the exp and nbf claims.")
     }
 
     private static var claims: Field<[TokenSettings.Condition]> {
         .optional(
             "claims", .claimConditions, default: [],
-            "Claims that a token must have, each with its value or a list of allowed values."
+            "Claims that a token must have, each mapped to its required value or an array of allowed values."
         ).example("{ email_verified: true, scope: \"orders\" }")
     }
 
     private static var claimHeaders: Field<[TokenSettings.Header]> {
         .optional(
             "claimHeaders", .claimHeaders, default: [],
-            "Headers for the backends, each with the claim that it contains."
+            "Headers to send to backends, each mapped to the claim that supplies its value."
         ).example("{ \"X-Email\": \"email\" }")
     }
 
     private static var consumerClaim: Field<String> {
         .optional(
             "consumerClaim", .claimText, default: "sub",
-            "Claim with the name of the consumer. The consumer is then called NAME/VALUE, such as accounts/anna.")
+            "Claim that identifies the consumer. The consumer's name is PROVIDER/VALUE, such as accounts/anna.")
     }
 
     private static var groupsClaim: Field<String?> {
-        .optional("groupsClaim", Schema<String>.claimText, "Claim with the groups of the consumer. Default: no groups.")
+        .optional("groupsClaim", Schema<String>.claimText, "Claim that lists the consumer's groups. Default: no groups.")
             .example("\"groups\"")
     }
 
     private static var groupSeparators: Field<String?> {
         .optional(
             "groupSeparators", Schema<String>.claimText,
-            "Characters that separate groups if groupsClaim is one string. Default: a string is one group, except in "
-                + "scope and scp."
+            "Characters that separate groups if the groups claim is a string. Default: a string is one group, "
+                + "except that scope and scp are split at spaces and commas."
         ).since(.third).example("\" ,\"")
     }
 }
@@ -81,10 +81,10 @@ extension FieldGroup where Value == TokenSettings {
 extension Schema where Value == String {
     /// The schema of a JWT claim's name or value.
     static var claimText: Schema {
-        let noun = "a text of 1 to 256 bytes"
+        let noun = "a string of 1 to 256 bytes"
         return text(noun) { text throws(TextFault) in
             guard 1...256 ~= text.utf8.count else {
-                throw TextFault(wrong: "too short or too long", right: "use \(noun)")
+                throw TextFault(wrong: "the string is empty or too long", right: "use \(noun)")
             }
             return text
         }
@@ -96,14 +96,14 @@ extension Schema where Value == TokenSettings.Keys {
         text("a URL, a path, a JWK set, or a public key in PEM", write: { _ in "\"…\"" }) { text throws(TextFault) in
             if text.hasPrefix("https://") || text.hasPrefix("http://") {
                 guard text.utf8.count <= IssuerKeys.Limit.urlBytes else {
-                    throw TextFault(wrong: "too long", right: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
+                    throw TextFault(wrong: "the URL is too long", right: "use a URL of at most \(IssuerKeys.Limit.urlBytes) bytes")
                 }
                 return .url(text)
             }
             let first = text.first { !$0.isWhitespace }
             guard first == "{" || first == "-" else {
                 guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {
-                    throw TextFault(wrong: "is no path", right: "use the path of a file with a JWK set")
+                    throw TextFault(wrong: "not a valid path", right: "use the path of a file with a JWK set")
                 }
                 return .file(text)
             }
@@ -126,7 +126,7 @@ extension Schema where Value == [TokenSettings.Condition] {
 extension Schema where Value == [String] {
     /// The schema of a claim's allowed values: a single value or an array.
     fileprivate static var claimValues: Schema {
-        let noun = "a text, a whole number, true or false, or a list of them"
+        let noun = "a string, a whole number, true or false, or an array of these"
         return Schema(.scalar(noun)) { node, reader in
             let values = node.claimTexts
             if !values.isEmpty { return values }

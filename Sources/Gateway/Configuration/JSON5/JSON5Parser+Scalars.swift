@@ -33,7 +33,7 @@ extension JSON5Parser {
         case "0" where !nextIsDigit: text.append(0)
         case "0"..."9":
             throw JSON5SyntaxError(
-                offset: start, wrong: "octal escapes are not JSON5", right: "use \\x and two hexadecimal digits")
+                offset: start, wrong: "JSON5 has no octal escapes", right: "use \\x and two hexadecimal digits")
         case "x": text.append(contentsOf: Unicode.Scalar(UInt8(try parseHexDigits(2, from: start))).utf8Bytes)
         case "u": text.append(contentsOf: try parseUnicodeEscape(from: start).utf8Bytes)
         case "\r": _ = take("\n")
@@ -54,7 +54,7 @@ extension JSON5Parser {
             }
         }
         throw JSON5SyntaxError(
-            offset: start, wrong: "half of a surrogate pair", right: "write both halves, as in \\uD83D\\uDE00")
+            offset: start, wrong: "unpaired surrogate", right: "write both halves, as in \\uD83D\\uDE00")
     }
 
     private mutating func parseHexDigits(_ count: Int, from start: Int) throws(JSON5SyntaxError) -> UInt32 {
@@ -62,7 +62,7 @@ extension JSON5Parser {
         for _ in 0..<count {
             guard let digit = peek?.hexadecimalValue else {
                 throw JSON5SyntaxError(
-                    offset: start, wrong: "an escape that is too short", right: "expected \(count) hexadecimal digits")
+                    offset: start, wrong: "incomplete escape sequence", right: "expected \(count) hexadecimal digits")
             }
             value = value << 4 | UInt32(digit)
             offset += 1
@@ -117,7 +117,7 @@ extension JSON5Parser {
         if whole.utf8.count > 1 && whole.utf8.first == UInt8(ascii: "0") {
             throw JSON5SyntaxError(
                 offset: start, wrong: "a number with a leading zero",
-                right: "leave the zero out; hexadecimal begins with 0x")
+                right: "remove the zero, or use 0x for hexadecimal")
         }
         let fraction = take(".") ? takeDigits(radix: 10) : ""
         guard !whole.isEmpty || !fraction.isEmpty else { return "" }

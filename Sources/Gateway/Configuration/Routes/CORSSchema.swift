@@ -11,48 +11,48 @@ extension Schema where Value == CORSPolicy? {
         }
     ).rule(
         at: "credentials", { $0.map { !$0.credentials || $0.origins != .any } ?? true },
-        wrong: "with credentials, every page could act as the user", right: "set origins"
+        wrong: "with credentials, any website could act as the user", right: "set origins"
     ).orShort(.boolean) { $0 ? CORSPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
     private static var origins: Field<[String]> {
         .optional(
             "origins", .oneOrMore(.corsOrigin, upTo: 64), default: [anyOrigin],
-            "Allowed origins: scheme, host and port. `*` at the start of the host matches all subdomains; \"*\" alone matches all."
+            "Allowed origins (scheme, host and port). A leading `*.` matches all subdomains; \"*\" matches any origin."
         ).example("[\"https://shop.example.org\", \"https://*.example.com\"]")
     }
 
     private static var methods: Field<[String]?> {
         .optional(
             "methods", Schema<[String]>.array(of: .method.distinct(), count: 1...32),
-            "Allowed methods. Default: all that pages ask for."
+            "Allowed methods. Default: any method that the preflight request asks for."
         ).example("[\"GET\", \"POST\"]")
     }
 
     private static var headers: Field<[String]?> {
         .optional(
             "headers", Schema<[String]>.array(of: .headerName().distinct(), count: 1...64),
-            "Allowed request headers. Default: all that pages ask for."
+            "Allowed request headers. Default: any headers that the preflight request asks for."
         ).example("[\"Content-Type\", \"X-Cart\"]")
     }
 
     private static var exposed: Field<[String]> {
         .optional(
             "exposed", .array(of: .headerName().distinct(), count: 0...64), default: [],
-            "Response headers that pages can read in addition to the usual ones."
+            "Response headers that scripts can read in addition to the CORS-safelisted ones."
         ).example("[\"X-Total\"]")
     }
 
     private static var credentials: Field<Bool> {
         .optional(
             "credentials", .boolean, default: false,
-            "Allow cookies and other credentials. Needs origins."
+            "Allow cookies and other credentials. Needs an explicit list of origins."
         ).example("true")
     }
 
     private static var maximumAge: Field<Nanoseconds> {
         .optional(
             "maximumAge", .duration(from: .zero, to: .seconds(86_400)), default: CORSPolicy.standardMaximumAge,
-            "Time for which browsers cache the result of a preflight request."
+            "How long browsers may cache the result of a preflight request."
         ).example("\"1h\"")
     }
 }
@@ -100,7 +100,7 @@ extension Schema where Value == String {
                 throw TextFault(wrong: "\(quoted(text)) is not a method", right: "use \(noun)")
             }
             guard text == text.uppercased() else {
-                throw TextFault(wrong: "\(quoted(text)) is another method", right: "use \(quoted(text.uppercased()))")
+                throw TextFault(wrong: "\(quoted(text)) is not uppercase, and methods are case-sensitive", right: "use \(quoted(text.uppercased()))")
             }
             return text
         }

@@ -20,14 +20,14 @@ extension Schema where Value == CachePolicy? {
     private static var lifetime: Field<Nanoseconds> {
         .optional(
             "lifetime", .duration(from: .zero, to: .seconds(31_536_000)), default: .zero,
-            "Time for which responses without Cache-Control and Expires are cached. Default: not at all."
+            "How long to cache responses that have neither Cache-Control nor Expires. Default: do not cache them."
         ).example("\"10m\"")
     }
 
     private static var key: Field<CachePolicy.Key> {
         .optional(
             "key", .cacheKey, default: CachePolicy.Key(),
-            "What requests for different responses differ in, besides scheme, host and path."
+            "What the cache key includes in addition to scheme, host and path."
         ).example("{ query: false }")
     }
 
@@ -41,18 +41,18 @@ extension Schema where Value == CachePolicy? {
     private static var askOtherNodes: Field<Bool> {
         .optional(
             "askOtherNodes", .boolean, default: true,
-            "Get an expired response from the node that fetches it for all. With false, each node asks the backend."
+            "Refetch an expired response through the node that owns its URL. If false, each node asks the backend."
         ).example("false")
     }
 }
 
 extension Schema where Value == CachePolicy.Key {
     fileprivate static let cacheKey = object(
-        .optional("query", Schema<Bool>.boolean, default: true, "Whether the query is part of the key.")
+        .optional("query", Schema<Bool>.boolean, default: true, "Include the query string in the cache key.")
             .example("false"),
         .optional(
             "headers", Schema<[String]>.array(of: .headerName().distinct(), count: 0...8), default: [],
-            "Request headers that are part of the key, in addition to those that responses name in Vary."
+            "Request headers to include in the cache key, in addition to those that the response lists in Vary."
         ).example("[\"X-Tenant\"]"),
         make: { query, headers in CachePolicy.Key(query: query, headers: headers) })
 }

@@ -10,14 +10,14 @@ extension Schema where Value == CompressionPolicy? {
         .optional(
             "encodings", .array(of: Schema<ContentCoding>.choice.distinct(), count: 1...ContentCoding.allCases.count),
             default: ContentCoding.allCases,
-            "Allowed encodings. If a client accepts several equally, the first one is used."
+            "Allowed encodings. If a client accepts several equally, the first in this list is used."
         ).example("[\"br\", \"gzip\"]")
     }
 
     private static var types: Field<[String]> {
         .optional(
             "types", .array(of: .mediaType.distinct(), count: 1...64), default: CompressionPolicy.standardTypes,
-            "Media types to compress. `*` stands for any text."
+            "Media types to compress. Each can contain one `*` wildcard."
         ).example("[\"text/*\", \"application/json\"]")
     }
 
@@ -31,18 +31,18 @@ extension Schema where Value == CompressionPolicy? {
     private static var levels: Field<CompressionPolicy.Levels> {
         .optional(
             "levels", .compressionLevels, default: CompressionPolicy.Levels(),
-            "Compression levels. Higher ones need more processor time."
+            "Compression levels. Higher levels compress better but use more CPU time."
         ).example("{ gzip: 6 }")
     }
 }
 
 extension Schema where Value == CompressionPolicy.Levels {
     fileprivate static let compressionLevels = object(
-        .optional("zstd", Schema<Int>.integer(1...12), default: CompressionPolicy.Levels().zstd, "Level of zstd.")
+        .optional("zstd", Schema<Int>.integer(1...12), default: CompressionPolicy.Levels().zstd, "Zstandard compression level.")
             .example("5"),
-        .optional("br", Schema<Int>.integer(0...9), default: CompressionPolicy.Levels().br, "Level of Brotli.")
+        .optional("br", Schema<Int>.integer(0...9), default: CompressionPolicy.Levels().br, "Brotli compression level.")
             .example("5"),
-        .optional("gzip", Schema<Int>.integer(1...9), default: CompressionPolicy.Levels().gzip, "Level of gzip.")
+        .optional("gzip", Schema<Int>.integer(1...9), default: CompressionPolicy.Levels().gzip, "gzip compression level.")
             .example("6"),
         make: { zstd, br, gzip in CompressionPolicy.Levels(zstd: zstd, br: br, gzip: gzip) })
 }

@@ -28,7 +28,7 @@ extension Schema where Value == HeaderEdits {
         .optional(
             "keep", .array(of: .headerName(isFree: HeaderEdits.isFreeForIdentity), count: 0...maximumNames),
             default: [],
-            "Headers of claimHeaders and copyHeaders that clients may send, unless the auth of this route sets them."
+            "Headers from claimHeaders or copyHeaders to accept from clients, unless this route's auth sets them."
         ).since(.third).example("[\"X-Tenant\"]")
     }
 
@@ -39,9 +39,9 @@ extension Schema where Value == HeaderEdits {
             key: { text throws(TextFault) in try checkHeaderName(text, isFree: isFree) }
         ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
         return FieldGroup(
-            .optional("set", lines, default: [], "Headers to set. They replace those with the same name.")
+            .optional("set", lines, default: [], "Headers to set, replacing any with the same name.")
                 .example("{ \"X-Env\": \"prod\" }"),
-            .optional("add", lines, default: [], "Headers to add, without replacing others.")
+            .optional("add", lines, default: [], "Headers to add, keeping any with the same name.")
                 .example("{ Vary: \"X-Beta\" }"),
             .optional(
                 "remove", .array(of: name, count: 0...maximumNames), default: [], "Headers to remove."
@@ -56,8 +56,8 @@ extension Schema where Value == HeaderEdits {
             right: "list each once, in set, add or remove; case does not matter"
         ).rule(
             { $0.names.count <= Self.maximumNames && $0.bytes <= Self.maximumBytes },
-            wrong: "too many or too long headers",
-            right: "use at most \(Self.maximumNames) headers with \(Self.maximumBytes) bytes in all")
+            wrong: "the headers are too many or too long",
+            right: "use at most \(Self.maximumNames) headers with \(Self.maximumBytes) bytes in total")
     }
 }
 

@@ -2,8 +2,8 @@ extension Schema where Value == RouteMatch.Test {
     /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {
         let others = Schema<RouteMatch.Test?>.object(
-            .optional("prefix", Schema<String>.matchText, "Start of the value.").example("\"de\""),
-            .optional("regex", Schema<String>.pattern, "Regular expression that matches the whole value.")
+            .optional("prefix", Schema<String>.matchText, "Prefix that the value must start with.").example("\"de\""),
+            .optional("regex", Schema<String>.pattern, "Regular expression that must match the whole value.")
                 .example("\"[0-9]+\""),
             make: { prefix, regex -> RouteMatch.Test? in
                 switch (prefix, regex) {
@@ -17,7 +17,7 @@ extension Schema where Value == RouteMatch.Test {
     }()
 
     private static let word = {
-        let noun = "a text, true or false"
+        let noun = "a string, true or false"
         let text = Schema<String>.matchText
         return Schema(.scalar(noun)) { node, reader in
             if case .boolean(let isThere) = node.content { return isThere ? .present : .absent }
@@ -31,13 +31,13 @@ extension Schema where Value == RouteMatch.Test {
 extension Schema where Value == String {
     /// The schema of the `path` object in a route's `match`.
     static let matchedPath = object(
-        .required("regex", .pattern, "Regular expression that matches the whole normalized path.")
+        .required("regex", .pattern, "Regular expression that must match the whole normalized path.")
             .example("\"/users/[0-9]+\""), make: { $0 })
 
     fileprivate static var matchText: Schema {
-        let noun = "a text of at most 1024 bytes"
+        let noun = "a string of at most 1024 bytes"
         return text(noun) { text throws(TextFault) in
-            guard text.utf8.count <= 1024 else { throw TextFault(wrong: "found a longer text", right: "use \(noun)") }
+            guard text.utf8.count <= 1024 else { throw TextFault(wrong: "the string is too long", right: "use \(noun)") }
             return text
         }
     }

@@ -1,13 +1,13 @@
 extension Schema where Value == RequestText {
     /// The schema of the body of a local response or error page.
     static var body: Schema {
-        requestText("a text of at most \(RouteResponse.maximumBody) bytes") {
+        requestText("a string of at most \(RouteResponse.maximumBody) bytes") {
             $0.utf8.count <= RouteResponse.maximumBody
         }
     }
 
     static var headerValue: Schema {
-        requestText("a text of at most \(maximumHeaderValue) visible characters") { text in
+        requestText("a string of at most \(maximumHeaderValue) printable ASCII characters") { text in
             text.utf8.count <= maximumHeaderValue && text.utf8.first != 0x20 && text.utf8.last != 0x20
                 && text.utf8.allSatisfy { 0x20...0x7e ~= $0 }
         }
@@ -18,7 +18,7 @@ extension Schema where Value == RequestText {
     /// The schema of a redirect target: an absolute URL or a path. Client input must never be able to select another
     /// host.
     static var redirectTarget: Schema {
-        let noun = "an address such as \"https://example.org{path}{query}\", or a path such as \"/new{rest}\""
+        let noun = "a URL such as \"https://example.org{path}{query}\", or a path such as \"/new{rest}\""
         let schema = requestText(noun) { text in
             text.utf8.count <= 2048 && text.utf8.allSatisfy { 0x21...0x7e ~= $0 && !"\"<>\\^`|".utf8.contains($0) }
         }
@@ -30,7 +30,7 @@ extension Schema where Value == RequestText {
     static var signInTarget: Schema {
         redirectTarget.rule(
             { !$0.pieces.contains(.variable(.consumer)) },
-            wrong: "has {consumer}, but clients are sent there before anybody knows who they are",
+            wrong: "uses {consumer}, but clients are redirected before they are authenticated",
             right: "use {url} or another placeholder")
     }
 
@@ -45,8 +45,8 @@ extension Schema where Value == RequestText {
                 let known = RequestText.Variable.allCases.map { "{\($0.rawValue)}" }
                 throw TextFault(
                     wrong: "\(quoted("{\(error.word)}")) is unknown",
-                    right: SchemaReader.advice(for: "{\(error.word)}", among: known, else: "use a known one")
-                        + "; for the text itself write \(quoted("{{\(error.word)}"))")
+                    right: SchemaReader.advice(for: "{\(error.word)}", among: known, else: "use a known placeholder")
+                        + "; for literal text, write \(quoted("{{\(error.word)}"))")
             }
         }
     }

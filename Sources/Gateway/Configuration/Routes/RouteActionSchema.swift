@@ -5,12 +5,12 @@ import Posix
 enum RouteActionSchema {
     static let upstream = Field<String?>.optional(
         "upstream", Schema<String>.upstreamName,
-        "Upstream that serves the requests, or the address or DNS name of a single backend, with its port."
+        "Name of the upstream that serves the requests, or the address or DNS name and port of a single backend."
     ).example("\"10.0.0.11:3000\"")
 
     static let split = Field<[WeightedUpstream]?>.optional(
         "split", Schema<[WeightedUpstream]>.split,
-        "Distribute clients over several upstreams by weight. Each client stays on one until the weights change."
+        "Split clients across several upstreams by weight. Each client stays on one until the weights change."
     ).since(.second).example("[{ upstream: \"stable\", weight: 95 }, { upstream: \"beta\", weight: 5 }]")
 
     static let redirect = Field<RouteRedirect?>.optional(
@@ -18,7 +18,7 @@ enum RouteActionSchema {
     ).since(.second).example("{ to: \"https://www.example.org{path}{query}\" }")
 
     static let respond = Field<RouteResponse?>.optional(
-        "respond", Schema<RouteResponse>.respond, "Respond without a backend."
+        "respond", Schema<RouteResponse>.respond, "Respond directly, without a backend."
     ).since(.second).example("{ status: 503, body: \"Back at noon.\" }")
 
     static let group = {
@@ -71,7 +71,7 @@ extension Schema where Value == [WeightedUpstream] {
     private static var weight: Field<Int> {
         .optional(
             "weight", .integer(0...1000), default: 1,
-            "Share of clients, relative to the others. `gwnode route weight` changes it."
+            "Share of clients relative to the other upstreams. `gwnode route weight` changes it."
         ).example("5")
     }
 }

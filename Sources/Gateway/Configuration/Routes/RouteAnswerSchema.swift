@@ -1,12 +1,12 @@
 extension Schema where Value == RouteRedirect {
     static let redirect = object(
         .required(
-            "to", .redirectTarget, "Target URL or path. `{path}` and other placeholders stand for parts of the request."
+            "to", .redirectTarget, "Target URL or path. Placeholders such as `{path}` insert parts of the request."
         )
         .example("\"https://example.org/new{rest}{query}\""),
         .optional(
             "status", .redirectStatus, default: RouteRedirect.standardStatus,
-            "Status code. 307 and 308 keep method and body; browsers cache 301 and 308."
+            "Redirect status. 307 and 308 preserve the method and body; browsers cache 301 and 308."
         ).example("301"),
         make: RouteRedirect.init)
 }
@@ -15,23 +15,23 @@ extension Schema where Value == Int {
     fileprivate static var redirectStatus: Schema {
         let statuses = [301, 302, 303, 307, 308]
         return integer(301...308).rule(
-            { statuses.contains($0) }, wrong: "not a redirect", right: "use 301, 302, 303, 307 or 308")
+            { statuses.contains($0) }, wrong: "not a redirect status", right: "use 301, 302, 303, 307 or 308")
     }
 }
 
 extension Schema where Value == RouteResponse {
     static let respond = object(
-        .optional("status", .integer(200...599), default: 200, "Status code.").example("503"),
+        .optional("status", .integer(200...599), default: 200, "Status code of the response.").example("503"),
         .optional(
             "body", Schema<RequestText>.body,
             "Response body. Can contain placeholders such as `{host}`. Default: empty, or the "
-                + "gateway's own page for an error status."
+                + "built-in error page for an error status."
         ).example("\"Back at noon.\""),
         bodyType,
         make: RouteResponse.init
     ).rule(
         at: "body", { $0.body == nil || ![204, 205, 304].contains($0.status) },
-        wrong: "an answer with this status has none", right: "remove it")
+        wrong: "a response with this status cannot have a body", right: "remove it")
 
     fileprivate static var bodyType: Field<String> {
         .optional("type", .contentType, default: RouteResponse.standardType, "Content-Type of the body.")
@@ -65,11 +65,11 @@ extension Schema where Value == [ErrorPage] {
         }, wrong: "two ranges of the same size overlap", right: "make one of them narrower")
 
     private static let page = Schema<ErrorPage>.object(
-        .required("body", .body, "Body for clients. The status does not change.").example("\"<h1>Back soon</h1>\""),
+        .required("body", .body, "Body of the error page. The status code does not change.").example("\"<h1>Back soon</h1>\""),
         Schema<RouteResponse>.bodyType,
         .optional(
             "backends", .boolean, default: false,
-            "Also replace error responses of the backends."
+            "Also replace error responses from backends, not only the gateway's own."
         ).example("true"),
         make: { ErrorPage(statuses: 400...599, body: $0, type: $1, ofBackends: $2) })
 

@@ -2,18 +2,18 @@ extension Schema where Value == RouteMatch {
     static let routeMatch = object(
         .optional(
             "methods", .array(of: .method.distinct(), count: 0...16), default: [],
-            "Methods. GET includes HEAD. Default: all."
+            "Methods to match. GET also matches HEAD. Default: all methods."
         ).example("[\"GET\", \"PUT\"]"),
         .optional(
             "headers", conditions(key: headerName),
-            default: [], "Headers. A string is the exact value, true means present, false means absent."
+            default: [], "Headers to match. A string is the exact value, true means present, and false means absent."
         ).example("{ \"X-Beta\": \"1\", \"Accept-Language\": { prefix: \"de\" } }"),
         .optional(
             "query", conditions(key: parameterName), default: [],
-            "Query parameters, decoded, with the same tests. If a name occurs twice, the first one counts."
+            "Decoded query parameters to match, with the same tests as headers. Only the first occurrence is tested."
         ).example("{ preview: true }"),
         .optional(
-            "path", Schema<String>.matchedPath, "Test for the whole path."
+            "path", Schema<String>.matchedPath, "Condition on the whole path."
         ).example("{ regex: \"/users/[0-9]+\" }"),
         make: { methods, headers, query, path in
             RouteMatch(methods: methods, headers: headers, query: query, path: path)
@@ -30,14 +30,14 @@ extension Schema where Value == RouteMatch {
 
     private static func headerName(_ name: String) throws(TextFault) {
         if name.lowercased() == "host" {
-            throw TextFault(wrong: "the route's host decides about \(quoted(name))", right: "use host of the route")
+            throw TextFault(wrong: "\(quoted(name)) cannot be matched as a header", right: "use the route's host key")
         }
         try checkHeaderName(name, isFree: { _ in true })
     }
 
     private static func parameterName(_ name: String) throws(TextFault) {
         guard 1...128 ~= name.utf8.count else {
-            throw TextFault(wrong: "\(quoted(name)) is not a parameter", right: "use a name of 1 to 128 bytes")
+            throw TextFault(wrong: "\(quoted(name)) is not a parameter name", right: "use a name of 1 to 128 bytes")
         }
     }
 }

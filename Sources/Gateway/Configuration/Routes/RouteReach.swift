@@ -35,11 +35,11 @@ extension GatewayConfiguration {
     private func reasonForNoRequests(_ route: Route) -> String? {
         let own = listeners.filter { route.listeners.isEmpty || route.listeners.contains($0.name) }
         if own.allSatisfy({ $0.redirectTo != nil }) {
-            return "\(own.map(\.name).joined(separator: " and ")) redirects them all"
+            return "\(own.map(\.name).joined(separator: " and ")) redirects all requests"
         }
         let refused: Set = ["CONNECT", "TRACE"]
         if !route.match.methods.isEmpty, refused.isSuperset(of: route.match.methods) {
-            return "the gateway answers \(route.match.methods.joined(separator: " and ")) with 501"
+            return "the gateway rejects \(route.match.methods.joined(separator: " and ")) with 501"
         }
         if route.pathType == .exact, let source = route.match.path, let pattern = try? Pattern(source),
             !route.paths.contains(where: {

@@ -11,10 +11,10 @@ extension Schema where Value == Route {
             behavior: settings.behavior)
     }.rule(
         at: "everyHost", { !$0.everyHost || $0.hosts == [.any] },
-        wrong: "the route has its own host", right: "remove one of the two"
+        wrong: "the route has its own host", right: "remove host or everyHost"
     ).rule(
         at: "consumers", { $0.behavior.consumers.isEmpty || !$0.behavior.auth.isEmpty },
-        wrong: "nobody is asked who they are", right: "add auth: [\"key\"]")
+        wrong: "the route does not authenticate clients", right: "add auth: [\"key\"]")
 
     /// A route's name and the keys that select which requests it matches.
     private struct Places: Sendable {
@@ -49,34 +49,34 @@ extension Schema where Value == Route {
         })
 
     private static var name: Field<String?> {
-        .optional("name", Schema<String>.name.distinct(), "Name of the route, for metrics, messages and commands.")
+        .optional("name", Schema<String>.name.distinct(), "Name of the route, used in metrics, messages and commands.")
             .since(.second).example("\"orders\"")
     }
 
     private static var host: Field<[HostPattern]> {
         .optional(
             "host", .oneOrMore(.hostPattern, upTo: 100), default: [.any],
-            "Host name of the request. \"*.example.org\" matches all subdomains, \"*\" every host. A route for every "
-                + "host gets the requests that no route for their host matches."
+            "Host names to match. \"*.example.org\" matches all subdomains, and \"*\" matches any host. A route "
+                + "for any host only gets requests that no route for their host matches, unless everyHost is set."
         ).example("[\"example.org\", \"*.example.org\"]")
     }
 
     private static var path: Field<[String]> {
         .required(
             "path", .oneOrMore(.routePath, upTo: 100),
-            "Path prefix, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\"."
+            "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\"."
         ).example("[\"/api\", \"/v1\"]")
     }
 
     private static var pathType: Field<Route.PathType> {
         .optional(
             "pathType", .choice, default: Route.PathType.prefix,
-            "\"exact\" matches only this path, and takes precedence over prefixes."
+            "How path is matched. \"exact\" matches only the path itself and takes precedence over \"prefix\"."
         ).since(.second).example("\"exact\"")
     }
 
     private static var match: Field<RouteMatch> {
-        .optional("match", .routeMatch, default: .all, "Further conditions: methods, headers, query, path.")
+        .optional("match", .routeMatch, default: .all, "Additional conditions on the method, headers, query and path.")
             .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
     }
 
@@ -86,14 +86,14 @@ extension Schema where Value == Route {
             .array(
                 of: .name.distinct().reference(to: "listeners[].name", "listener"),
                 count: 0...GatewayConfiguration.Limit.listeners), default: [],
-            "Listeners that have this route. Default: all."
+            "Names of the listeners that this route applies to. Default: all listeners."
         ).since(.second).example("[\"internal\"]")
     }
 
     private static var everyHost: Field<Bool> {
         .optional(
             "everyHost", .boolean, default: false,
-            "Compare this route with those of every host, so that the longer path wins. For routes without host."
+            "Let a route without host compete with each host's own routes, so that the longer path wins."
         ).since(.second).example("true")
     }
 

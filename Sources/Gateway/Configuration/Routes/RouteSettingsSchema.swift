@@ -55,7 +55,7 @@ extension RouteSettings {
 
     private static var retries: Field<Int?> {
         .optional(
-            "retries", Schema<Int>.integer(0...10), "Retries for this route. Default: those of the upstream."
+            "retries", Schema<Int>.integer(0...10), "Maximum number of retries for this route. Default: the upstream's value."
         ).example("0")
     }
 
@@ -74,13 +74,13 @@ extension RouteSettings {
 
     private static var requestHeaders: Field<HeaderEdits> {
         .optional(
-            "requestHeaders", .requestHeaders, default: .none, "Change request headers."
+            "requestHeaders", .requestHeaders, default: .none, "Set, add or remove request headers."
         ).since(.second).example("{ set: { \"X-Env\": \"prod\" }, remove: [\"X-Debug\"] }")
     }
 
     private static var responseHeaders: Field<HeaderEdits> {
         .optional(
-            "responseHeaders", .responseHeaders, default: .none, "Change response headers."
+            "responseHeaders", .responseHeaders, default: .none, "Set, add or remove response headers."
         ).since(.second).example("{ set: { \"Cache-Control\": \"no-store\" }, remove: [\"Server\"] }")
     }
 
@@ -94,14 +94,14 @@ extension RouteSettings {
     private static var allow: Field<[IPNetwork]> {
         .optional(
             "allow", .networks, default: [],
-            "Networks of allowed clients. Others get 403. Default: all that are not in deny."
+            "Client networks to allow. Other clients get 403. Default: all clients that deny does not match."
         ).since(.second).example("[\"10.0.0.0/8\"]")
     }
 
     private static var deny: Field<[IPNetwork]> {
         .optional(
             "deny", .networks, default: [],
-            "Networks of clients that get 403. If allow and deny both match, the smaller network counts."
+            "Client networks to reject with 403. If allow and deny both match, the more specific network wins."
         )
         .since(.second).example("[\"10.6.0.0/16\"]")
     }
@@ -109,19 +109,19 @@ extension RouteSettings {
     private static var cors: Field<CORSPolicy?> {
         .optional(
             "cors", .cors, default: nil,
-            "CORS: which other origins may use this route. true: all, without credentials. false: the backends decide."
+            "CORS policy. true: allow all origins, without credentials. false: leave CORS to the backends."
         ).since(.second).example("{ origins: [\"https://shop.example.org\"] }")
     }
 
     private static var errors: Field<[ErrorPage]> {
         .optional(
             "errors", .errorPages, default: [],
-            "Error pages by status or range. If several match, the smallest range counts."
+            "Custom error pages, keyed by status code or range. If several match, the narrowest range wins."
         ).since(.second).example("{ \"500-599\": { body: \"<h1>Back soon</h1>\", type: \"text/html\" } }")
     }
 
     private static var limits: Field<UInt64?> {
-        .optional("limits", .routeLimits, default: nil, "Limits for requests of this route.")
+        .optional("limits", .routeLimits, default: nil, "Request limits for this route.")
             .since(.second).example("{ bodyBytes: \"64MB\" }")
     }
 
@@ -133,8 +133,8 @@ extension RouteSettings {
     private static var auth: Field<[AuthMethod]> {
         .optional(
             "auth", .array(of: .authMethod.distinct(), count: 0...AccessRules.maximumMethods), default: [],
-            "How clients authenticate: \"key\" with a consumer's key, \"basic\" with name and password, or one of the "
-                + "authProviders. One of them suffices. Others get 401. Default: not at all."
+            "Accepted authentication methods: \"key\" (API key), \"basic\" (name and password) or the name of an "
+                + "auth provider. Clients that pass none of them get 401. Default: no authentication."
         ).since(.second).example("[\"key\"]")
     }
 
@@ -150,22 +150,22 @@ extension RouteSettings {
             "pathReadings",
             .array(of: Schema<PathReading>.choice.distinct { $0.rawValue }, count: 0...PathReading.allCases.count),
             default: PathReading.allCases,
-            "How the backends might read a path: %2F and %5C as slashes, without ;parameters, in any letter case, "
-                + "without a final %0A. A request gets 400 if such a reading reaches access rules that this route lacks. [] turns the check off."
+            "How backends might interpret a path: %2F and %5C as slashes, or ignoring ;parameters, letter case "
+                + "or a final %0A. A request gets 400 if, interpreted that way, it would reach access rules that " + "this route lacks. [] disables the check."
         ).since(.third).example("[\"slashes\", \"parameters\"]")
     }
 
     private static var compression: Field<CompressionPolicy?> {
         .optional(
             "compression", .compression, default: nil,
-            "Compress responses for clients that accept it. true: text, JSON and the like, from 1 KiB."
+            "Compress responses for clients that accept it. true: text, JSON and similar types of 1 KiB or more."
         ).since(.second).example("true")
     }
 
     private static var cache: Field<CachePolicy?> {
         .optional(
             "cache", .cache, default: nil,
-            "Cache responses that allow it. true: up to 1 MiB, for as long as Cache-Control says."
+            "Cache responses that allow it. true: bodies of up to 1 MiB, for as long as Cache-Control permits."
         ).since(.second).example("true")
     }
 
@@ -175,7 +175,7 @@ extension RouteSettings {
             .array(
                 of: .name.distinct().reference(to: "rateLimits[].name", "rate limit"),
                 count: 0...LimitRules.maximumCount),
-            default: [], "Names of rate limits. Requests beyond one of them get 429."
+            default: [], "Names of the rate limits to apply. Requests that exceed any of them get 429."
         ).since(.second).example("[\"per-client\"]")
     }
 
@@ -191,9 +191,9 @@ extension Schema where Value == RouteRewrite {
     fileprivate static let rewrite = object(
         .optional(
             "replacePrefix", Schema<String>.routePath,
-            "Replacement for the route's path. With \"/\", \"/api/users\" becomes \"/users\", and \"/api\" becomes \"/\"."
+            "Replaces the matched path prefix. On the route \"/api\", \"/\" turns \"/api/users\" into \"/users\"."
         ).example("\"/v2\""),
-        .optional("host", Schema<String>.hostField, "Host header for the backends. Default: the client's.")
+        .optional("host", Schema<String>.hostField, "Host header to send to backends. Default: the one that the client sent.")
             .example("\"shop.internal\""),
         make: { prefix, host in RouteRewrite(prefix: prefix, host: host) }
     ).orShort(Schema<String>.routePath.shape) { [JSON5Member(implied: "replacePrefix", $0)] }
@@ -207,7 +207,7 @@ extension Schema where Value == UInt64? {
     fileprivate static let routeLimits = object(
         .optional(
             "bodyBytes", Schema<Int>.size(0...(1 << 50)),
-            "Maximum size of a request body. Larger requests get 413. Default: clients.limits."
+            "Maximum size of a request body. Larger requests get 413. Default: clients.limits.bodyBytes."
         ).example("\"64MB\""),
         make: { $0.map { UInt64($0) } })
 }

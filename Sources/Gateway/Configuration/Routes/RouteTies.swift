@@ -26,7 +26,7 @@ struct RouteTie: Equatable {
         switch kind {
         case .same: "the first is on line \(line)"
         case .ambiguous: "add a condition to the match of one of them"
-        case .tooMany: "let backends tell their requests apart"
+        case .tooMany: "use fewer routes, and let the backend distinguish the requests"
         }
     }
 

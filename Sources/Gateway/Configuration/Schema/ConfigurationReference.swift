@@ -104,7 +104,7 @@ private struct ReferenceWriter {
     private func kind(of shape: SchemaShape) -> String {
         switch shape {
         case .scalar, .dictionary, .object, .tagged: shape.summary
-        case .array(.scalar(let noun, _), let count): "\(count.lowerBound) to \(count.upperBound) times: \(noun)"
+        case .array(.scalar(let noun, _), let count): "an array of \(count.lowerBound) to \(count.upperBound) elements, each \(noun)"
         case .array: shape.summary
         case .short(let short, let whole): "\(kind(of: short)), or \(kind(of: whole))"
         }

@@ -13,7 +13,7 @@ package enum JSONSchema {
         ])
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
-        guard let data = try? encoder.encode(schema) else { preconditionFailure("a JSONValue can be written") }
+        guard let data = try? encoder.encode(schema) else { preconditionFailure("encoding a JSONValue cannot fail") }
         return String(decoding: data, as: UTF8.self) + "\n"
     }
 

@@ -94,12 +94,12 @@ extension Schema where Value == String {
             if segments.dropLast().contains("") || segments.contains(where: { $0 == "." || $0 == ".." }) {
                 throw TextFault(
                     wrong: "\(quoted(text)) has an empty segment, `.` or `..`",
-                    right: "write the path that requests have after normalisation")
+                    right: "write the path in its normalized form")
             }
             guard segments.allSatisfy(isNormalSegment) else {
                 throw TextFault(
-                    wrong: "\(quoted(text)) has a character that no normalised path has",
-                    right: "write others than letters, digits and -._~!$&'()*+,;=:@ as %XX with capital digits")
+                    wrong: "\(quoted(text)) has a character that cannot occur in a normalized path",
+                    right: "encode anything but letters, digits and -._~!$&'()*+,;=:@ as %XX in uppercase")
             }
             return text
         }

@@ -174,7 +174,7 @@ struct SchemaReader {
             problems.append(
                 source.problem(
                     at: next.offset, path: "file", wrong: "\(rest) more problems from here on",
-                    right: "correct the ones before first"))
+                    right: "fix the earlier ones first"))
         }
         return problems
     }

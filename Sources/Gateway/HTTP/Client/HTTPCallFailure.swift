@@ -40,11 +40,11 @@ package enum HTTPCallFailure: Error, Equatable, Sendable, CustomStringConvertibl
         case .unknownHost(let host, let reason): "cannot resolve \(host): \(reason)"
         case .unreachable(let address, let code): "cannot connect to \(address): \(SystemError.message(for: code))"
         case .lost(let code): "the connection was lost: \(SystemError.message(for: code))"
-        case .timedOut(let time): "no complete answer within \(time.count / 1_000_000_000) s"
+        case .timedOut(let time): "no complete response within \(time.count / 1_000_000_000) s"
         case .notSecured(let fault): "\(fault)"
-        case .noHTTP(let fault): "it does not speak HTTP: \(fault.reason)"
-        case .closedEarly: "it closed the connection before the response was complete"
-        case .tooLong(let limit): "its answer has more than \(limit) bytes"
+        case .noHTTP(let fault): "the server's response is not valid HTTP: \(fault.reason)"
+        case .closedEarly: "the server closed the connection before the response was complete"
+        case .tooLong(let limit): "the response is larger than \(limit) bytes"
         }
     }
 }

@@ -16,7 +16,7 @@ extension Exchange {
     }
 
     mutating func tryAgain(_ failure: ExchangeAnswer) -> ExchangeActions {
-        precondition(canTryAgain, "a request that can be sent again")
+        precondition(canTryAgain, "the request must be replayable")
         answer = failure
         replied = false
         isRetried = true

@@ -53,7 +53,7 @@ extension Exchange {
         case .upstreamLost(let delivery):
             return retryOrFail(.backendLost, wasSeen: wasSeen(delivery, byReset: true))
         case .tryAgain(let failure):
-            precondition(mayTryAgain, "a request that may be sent again")
+            precondition(mayTryAgain, "the request must be safe to retry")
             return tryAgain(failure)
         case .declined:
             return tryAgain(.backendRefused(503))
@@ -91,7 +91,7 @@ extension Exchange {
             .responseStarted, .response, .invalidResponse, .tryAgain, .declined, .responseBody, .responseEnd,
             .upstreamEnd,
             .upstreamLost, .timeout:
-            preconditionFailure("\(event) is not one of the client's side")
+            preconditionFailure("\(event) is not a client-side event")
         }
     }
 
@@ -120,7 +120,7 @@ extension Exchange {
             return []
         case .unroutable, .answered, .stored, .unavailable, .connected, .connectFailed, .responseStarted, .response,
             .tryAgain, .declined, .timeout:
-            preconditionFailure("\(event) while replying")
+            preconditionFailure("\(event) while responding")
         }
     }
 

@@ -96,13 +96,13 @@ package struct Exchange: Sendable {
     /// Describes the first violated invariant of the exchange's state, or is nil if all hold. Debug builds and tests
     /// check it after each event.
     package var brokenInvariant: StaticString? {
-        if repetitions > Self.maximumRepetitions { return "too many repetitions" }
-        if failure != nil, phase != .over { return "goes on after a failure" }
+        if repetitions > Self.maximumRepetitions { return "too many resends" }
+        if failure != nil, phase != .over { return "still running after a failure" }
         switch phase {
-        case .connecting where replied: return "connects after a response"
-        case .replying where !replied, .tunnel where !replied: return "replies without a response"
-        case .tunnel: return requestEnded ? nil : "a tunnel within the request"
-        case .connecting, .awaiting, .replying: return upstreamEnded ? "half closed, but no tunnel" : nil
+        case .connecting where replied: return "connecting after a response has started"
+        case .replying where !replied, .tunnel where !replied: return "responding without a response"
+        case .tunnel: return requestEnded ? nil : "tunnel before the end of the request"
+        case .connecting, .awaiting, .replying: return upstreamEnded ? "half-closed outside a tunnel" : nil
         case .over: return nil
         }
     }
@@ -110,7 +110,7 @@ package struct Exchange: Sendable {
     /// An event after the exchange has finished is a bug in the caller. Release builds ignore it, because no request
     /// depends on it any more.
     private func tooLate(_ event: ExchangeEvent) -> ExchangeActions {
-        assertInvariant(false, "\(event) after the request was over")
+        assertInvariant(false, "\(event) after the exchange finished")
         return []
     }
 }

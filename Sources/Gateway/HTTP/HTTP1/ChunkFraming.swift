@@ -11,7 +11,7 @@ package enum ChunkFraming {
     /// Writes the size line for a non-empty chunk of `count` bytes so that it ends at `index`, and returns where the
     /// line starts. `buffer` must have `maxSizeLineBytes` free before `index`.
     package static func writeSize(_ count: Int, endingAt index: Int, of buffer: UnsafeMutableRawBufferPointer) -> Int {
-        precondition(count > 0, "a chunk of no data would end the body")
+        precondition(count > 0, "an empty chunk would end the body")
         var start = index - 2
         buffer[start] = .carriageReturn
         buffer[start + 1] = .lineFeed

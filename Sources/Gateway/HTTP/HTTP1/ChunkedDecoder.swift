@@ -77,7 +77,7 @@ package struct ChunkedDecoder: Sendable {
             guard byte == .lineFeed, state == .dataLineFeed || mends() else { throw .invalidChunkEnd }
             state = .size
         case .data, .trailer, .done:
-            preconditionFailure("no control byte of the framing belongs here")
+            preconditionFailure("no framing byte is expected in this state")
         }
     }
 

@@ -39,7 +39,7 @@ package struct FieldVector {
     }
 
     mutating func setValue(_ value: UnsafeRawBufferPointer, at index: Int) {
-        precondition(index < count, "the field was added before")
+        precondition(index < count, "the field must have been added already")
         textBytes += value.count - storage[index].value.count
         storage[index].value = value
     }

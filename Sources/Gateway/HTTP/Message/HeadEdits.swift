@@ -17,7 +17,7 @@ package struct HeadEdits: @unchecked Sendable {
     @inline(__always)
     mutating func add(_ lines: UnsafeRawBufferPointer) {
         if lines.isEmpty { return }
-        precondition(count < HeadEdits.capacity, "a block for each who adds lines")
+        precondition(count < HeadEdits.capacity, "too many blocks of added field lines")
         blocks[count] = lines
         count &+= 1
     }

@@ -11,7 +11,7 @@ package enum ProxyHeaderWriter {
         _ version: ProxyHeaderVersion, client: SocketAddress, server: SocketAddress,
         into target: UnsafeMutableRawBufferPointer
     ) -> Int {
-        precondition(target.count >= longest, "room for the longest header")
+        precondition(target.count >= longest, "the buffer must hold the largest PROXY header")
         var output = HeadOutput(target)
         // Both addresses must have the same family, so a mixed pair is written as IPv6 with an IPv4-mapped address.
         let isIPv4 = client.ip.isIPv4 && server.ip.isIPv4
@@ -19,7 +19,7 @@ package enum ProxyHeaderWriter {
         case .v1: writeLine(client, server, isIPv4, &output)
         case .v2: writeBinary(client, server, isIPv4, &output)
         }
-        guard let count = output.count else { preconditionFailure("there is room for the longest header") }
+        guard let count = output.count else { preconditionFailure("the buffer holds the largest PROXY header") }
         return count
     }
 

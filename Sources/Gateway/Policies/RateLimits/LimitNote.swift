@@ -110,16 +110,16 @@ package enum LimitNote: Equatable, Sendable {
         try reader.expectVersion(NoteKind.limits.rawValue)
         try reader.expectVersion(Self.version)
         switch try reader.read(UInt8.self) {
-        case 1: self = .changes(try reader.readList("changes", limit: Self.limit))
-        case 2: self = .questions(try reader.readList("questions", limit: Self.limit))
-        case 3: self = .answers(try reader.readList("answers", limit: Self.limit))
-        case 4: self = .uses(try reader.readList("uses", limit: Self.limit))
+        case 1: self = .changes(try reader.readList("key states", limit: Self.limit))
+        case 2: self = .questions(try reader.readList("quota requests", limit: Self.limit))
+        case 3: self = .answers(try reader.readList("quota responses", limit: Self.limit))
+        case 4: self = .uses(try reader.readList("usage", limit: Self.limit))
         case 5:
             guard let standing = LimitStanding(rawValue: try reader.read()) else {
-                throw .invalid(what: "standing", offset: reader.offset - 1)
+                throw .invalid(what: "role", offset: reader.offset - 1)
             }
             self = .standing(standing)
-        case _: throw .invalid(what: "kind of note", offset: reader.offset - 1)
+        case _: throw .invalid(what: "message kind", offset: reader.offset - 1)
         }
         try reader.finish()
     }
@@ -155,7 +155,7 @@ extension LimitQuestion: BinaryCodable {
         let burst = try reader.read(UInt32.self)
         let (span, overflow) = interval.count.multipliedReportingOverflow(by: UInt64(burst))
         guard span > 0, !overflow, span <= Nanoseconds.longestRest.count else {
-            throw .invalid(what: "settings of a limit", offset: reader.offset)
+            throw .invalid(what: "rate limit parameters", offset: reader.offset)
         }
         settings = LimitSettings(interval: interval, burst: burst)
         waiting = try reader.read()
@@ -196,7 +196,7 @@ extension Nanoseconds {
 extension BinaryReader {
     fileprivate mutating func readRest() throws(DecodingFault) -> Nanoseconds {
         let rest = Nanoseconds(try read())
-        guard rest <= .longestRest else { throw .invalid(what: "time of a limit", offset: offset - 8) }
+        guard rest <= .longestRest else { throw .invalid(what: "rate limit duration", offset: offset - 8) }
         return rest
     }
 }

@@ -140,7 +140,7 @@ struct Channel: BitwiseCopyable {
     }
 
     var roomForMore: Int {
-        precondition(unread.count < Scratch.unreadCapacity, "more is wanted although no more can be held")
+        precondition(unread.count < Scratch.unreadCapacity, "receiveMore with a full unread buffer")
         return min(Scratch.headCapacity, Scratch.unreadCapacity - Int(unread.count))
     }
 

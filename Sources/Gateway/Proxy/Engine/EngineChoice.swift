@@ -22,7 +22,7 @@ package enum EngineChoice: String, CaseIterable, Sendable {
         case .auto:
             if let named = EngineChoice.named, named != .auto { return try named.resolved() }
             guard let obstacle = RingEngine.obstacle() else { return .ioUring }
-            Log.info("proxy: io_uring can not be used, epoll is: \(obstacle)")
+            Log.info("proxy: io_uring is unavailable, falling back to epoll: \(obstacle)")
             return .epoll
         }
     }
@@ -30,7 +30,7 @@ package enum EngineChoice: String, CaseIterable, Sendable {
     private static var named: EngineChoice? {
         guard let text = getenv(environmentVariable).map({ String(cString: $0) }) else { return nil }
         guard let choice = EngineChoice(rawValue: text) else {
-            Log.warning("\(environmentVariable)=\(text) names no engine; there are auto, io_uring and epoll")
+            Log.warning("\(environmentVariable)=\(text) is not a valid engine; use auto, io_uring or epoll")
             return nil
         }
         return choice

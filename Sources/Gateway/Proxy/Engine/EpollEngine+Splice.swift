@@ -2,7 +2,7 @@ extension EpollEngine {
     package mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool {
         settle(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))
-        precondition(from.pointee.unread.isEmpty, "earlier bytes come first")
+        precondition(from.pointee.unread.isEmpty, "unread bytes must be consumed before a splice")
         guard to.pointee.outbox.isEmpty,
             splices.begin(from: source.index, to: target.index, count: count, channels)
         else { return false }

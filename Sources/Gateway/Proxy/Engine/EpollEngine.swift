@@ -161,7 +161,7 @@ package struct EpollEngine: ~Copyable, Engine {
             try watch(listener, descriptor)
         } catch {
             _ = listeners.pause(listener)
-            Log.error("proxy: cannot listen again: \(error)")
+            Log.error("proxy: cannot resume accepting connections: \(error)")
         }
     }
 
@@ -210,7 +210,7 @@ package struct EpollEngine: ~Copyable, Engine {
 
     package mutating func unread(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.unread.isEmpty, "bytes can be put back once a receive")
+        precondition(channel.pointee.unread.isEmpty, "unread may be called only once per receive")
         if bytes.isEmpty { return }
         channel.pointee.unread = buffers.pool.hold(copyOf: bytes)
     }
@@ -288,7 +288,7 @@ package struct EpollEngine: ~Copyable, Engine {
 
     package mutating func detach(_ slot: Slot) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the socket is still needed")
+        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
         poller.remove(channel.pointee.descriptor)
         channel.pointee.flags = channel.pointee.flags.intersection([.open, .queued]).union(.detaching)
         enqueue(slot.index, channel)

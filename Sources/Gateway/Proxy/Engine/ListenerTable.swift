@@ -32,7 +32,7 @@ struct ListenerTable {
     mutating func add(_ index: ListenerID, descriptor: Int32) {
         precondition(index.value < ListenerID.maximum, "too many listeners")
         while listeners.count <= index.value { listeners.append(Listener()) }
-        precondition(listeners[index.value].state == .absent, "the listener is there already")
+        precondition(listeners[index.value].state == .absent, "the listener is already registered")
         listeners[index.value] = Listener(descriptor: descriptor, state: .accepting)
     }
 

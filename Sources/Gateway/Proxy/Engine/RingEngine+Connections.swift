@@ -90,7 +90,7 @@ extension RingEngine {
 
     package mutating func detach(_ slot: Slot) {
         let channel = channels + Int(slot.index)
-        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the socket is still needed")
+        precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
         channel.pointee.flags.subtract([.wantsReceive, .wantsMore])
         channel.pointee.flags.insert(.detaching)
         reserve(RingEngine.closingEntries)

@@ -162,11 +162,11 @@ struct Request {
     var brokenInvariant: StaticString? {
         if client == .none { return "the request has ended" }
         if table == nil, plan != nil || target >= 0 { return "routed without a table" }
-        if let table, target >= table.pointee.targets.count { return "a target of another table" }
-        if let route, attempt.backendIndex >= route.pointee.backends.count { return "a backend of another upstream" }
-        if token != nil, consumer == nil { return "a token of nobody" }
-        if second.upstream != .none, status != 0 || second.upstream == attempt.upstream { return "a race that is over" }
-        if status == 0, isReplyEnded || pipe != nil { return "a body without a head" }
+        if let table, target >= table.pointee.targets.count { return "upstream index out of range" }
+        if let route, attempt.backendIndex >= route.pointee.backends.count { return "bad backend index" }
+        if token != nil, consumer == nil { return "token without a consumer" }
+        if second.upstream != .none, status != 0 || second.upstream == attempt.upstream { return "stale hedge attempt" }
+        if status == 0, isReplyEnded || pipe != nil { return "response body before its head" }
         return nil
     }
 

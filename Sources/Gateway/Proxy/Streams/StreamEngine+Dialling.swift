@@ -42,7 +42,7 @@ extension StreamEngine where Base: ~Copyable {
     ///
     /// - Parameter reportsConnected: True if a `connected` completion should follow for the stream's slot.
     mutating func openStream(_ slot: Slot, on connection: Slot, isTold: Bool) {
-        guard let carrier = carrier(connection) else { preconditionFailure("streams are on connections of HTTP/2") }
+        guard let carrier = carrier(connection) else { preconditionFailure("a stream needs an HTTP/2 connection") }
         let channel = store.pointee.insert(0, on: carrier)
         channel.pointee.slot = slot
         store.pointee.channels[Int(slot.index)] = channel

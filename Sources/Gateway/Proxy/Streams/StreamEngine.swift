@@ -175,8 +175,8 @@ struct StreamEngine<Base: Engine & ~Copyable>: ~Copyable {
     private mutating func report(_ excess: FloodKind, _ slot: Slot) {
         counters.pointee.floods[excess].pointee.increase()
         guard let others = pace.next(at: store.pointee.now) else { return }
-        let peer = Socket.peerAddress(of: base.descriptor(slot)).map { " of \($0)" } ?? ""
-        Log.info("proxy: an HTTP/2 connection\(peer) was ended for too many \(excess.explanation)\(others)")
+        let peer = Socket.peerAddress(of: base.descriptor(slot)).map { " from \($0)" } ?? ""
+        Log.info("proxy: closed an HTTP/2 connection\(peer): too many \(excess.explanation)\(others)")
     }
 
     /// Aborts all streams of the connection, discards its unsent output and stops processing frames.

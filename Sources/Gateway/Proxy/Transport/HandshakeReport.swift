@@ -36,7 +36,7 @@ struct HandshakeReport {
     ) {
         counters.pointee.handshakes.failed[fault].pointee.increase()
         guard let others = clients.next(at: .now()) else { return }
-        Log.info("tls: no secured connection with \(peer): \(explanation() ?? fault.explanation)\(others)")
+        Log.info("tls: handshake with \(peer) failed: \(explanation() ?? fault.explanation)\(others)")
     }
 
     func countDialled(isResumed: Bool) {
@@ -51,6 +51,6 @@ struct HandshakeReport {
     mutating func note(_ fault: ServerFault, of backend: SocketAddress, upstream: String) {
         counters.pointee.handshakes.dialledFailed.increase()
         guard let others = backends.next(at: .now()) else { return }
-        Log.warning("tls: upstream \(upstream): no secured connection to \(backend): \(fault)\(others)")
+        Log.warning("tls: upstream \(upstream): handshake with \(backend) failed: \(fault)\(others)")
     }
 }

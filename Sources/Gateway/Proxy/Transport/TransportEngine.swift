@@ -296,7 +296,7 @@ struct TransportEngine<Base: Engine & ~Copyable>: ~Copyable {
     @inline(__always)
     mutating func unread(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) {
         guard let channel = secured(slot) else { return base.unread(slot, bytes) }
-        precondition(channel.pointee.unread.isEmpty, "bytes can be put back once a receive")
+        precondition(channel.pointee.unread.isEmpty, "bytes can be put back only once per receive")
         if !bytes.isEmpty { channel.pointee.unread = pool.hold(copyOf: bytes) }
     }
 

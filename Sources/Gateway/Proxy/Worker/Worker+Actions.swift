@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
     private mutating func end(_ request: UnsafeMutablePointer<Request>) {
         assertInvariant(
             request.pointee.attempt.upstream == .none && request.pointee.second.upstream == .none,
-            "the upstream connections are released first")
+            "backend connections must be released before their request")
         dropKeptRequest(request)
         giveUpWaiting(request)
         if let pipe = request.pointee.pipe {

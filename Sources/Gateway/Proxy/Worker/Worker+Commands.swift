@@ -154,7 +154,7 @@ extension Worker where E: ~Copyable {
             client.isLate = true
             client.session.endsAfterResponse = true
         }
-        guard let slot = clients.insert(client) else { preconditionFailure("every admitted client has a place") }
+        guard let slot = clients.insert(client) else { preconditionFailure("no slot for an admitted client") }
         hasUnsettled = true
         do {
             try engine.adopt(descriptor, as: slot)
@@ -204,7 +204,7 @@ extension Worker where E: ~Copyable {
         switch code {
         case EMFILE, ENFILE, ENOBUFS, ENOMEM:
             if listeners.resumeAt == .distantFuture {
-                Log.warning("proxy: no connection can be accepted for now: \(SystemError.message(for: code))")
+                Log.warning("proxy: temporarily not accepting connections: \(SystemError.message(for: code))")
             }
             listeners.pause(listener, until: now + options.pauses.accept)
         default: break

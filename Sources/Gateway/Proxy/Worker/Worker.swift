@@ -169,7 +169,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
             do {
                 try engine.wait(until: nextDeadline, now: now)
             } catch {
-                Log.error("proxy: a worker ends, its events can not be waited for: \(error)")
+                Log.error("proxy: a worker is exiting because waiting for events failed: \(error)")
                 return
             }
             now = .now()

@@ -21,7 +21,7 @@ final class WorkerHandle: @unchecked Sendable {
     }
 
     func post(_ command: WorkerCommand) {
-        if !mailbox.post(command) { Log.error("proxy: a worker is stuck, its commands are not taken") }
+        if !mailbox.post(command) { Log.error("proxy: dropped a command: a worker is stuck and its mailbox is full") }
     }
 
     deinit {

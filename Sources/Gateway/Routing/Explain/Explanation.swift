@@ -22,7 +22,7 @@ struct Explanation {
         guard let listener = listener(for: request) else { return }
         let finder = RouteFinder(configuration.routes, rateLimits: configuration.rateLimits)
         guard let place = finder.find(request, listener: listener.name) else {
-            note("route", "none takes the request")
+            note("route", "no route matches the request")
             document.status = 404
             return
         }
@@ -48,22 +48,22 @@ struct Explanation {
         let (port, isSecure) = (request.port, request.isSecure)
         let ofKind = configuration.listeners.filter { ($0.tls != nil) == isSecure }
         guard let listener = ofKind.first(where: { $0.port == port }) ?? ofKind.first else {
-            note("listener", "there is none for \(isSecure ? "https" : "http")")
+            note("listener", "no listener for \(isSecure ? "https" : "http")")
             return nil
         }
         guard let target = listener.redirectTo else {
             note("listener", "\(listener.name), port \(listener.port)")
             return listener
         }
-        note("listener", "\(listener.name), port \(listener.port): everything is redirected to \(target)")
+        note("listener", "\(listener.name), port \(listener.port): redirects all requests to \(target)")
         document.status = 308
         return nil
     }
 
     private func reason(_ route: Route, path: String) -> String {
-        let host = route.hosts == [.any] ? (route.everyHost ? "every host" : "any host") : "its host"
+        let host = route.hosts == [.any] ? (route.everyHost ? "every host" : "any host") : "matching host"
         let conditions = route.match == .all ? "" : ", and \(route.match) holds"
-        return "\(host), \(route.pathType == .exact ? "exactly" : "the longest path") \(path)\(conditions)"
+        return "\(host), \(route.pathType == .exact ? "exact path" : "longest prefix") \(path)\(conditions)"
     }
 
     private mutating func take(
@@ -88,7 +88,7 @@ struct Explanation {
         var facts = RequestFacts(UnsafeRawBufferPointer(factsRoom))
         if let addresses = plan.addresses {
             let isServed = addresses.pointee.admit(client)
-            note("addresses", "\(client) \(isServed ? "is served" : "is refused")")
+            note("addresses", "\(client) \(isServed ? "is allowed" : "is denied")")
             if !isServed { return document.status = 403 }
         }
         let limits = configuration.rateLimits.filter { route.behavior.rateLimits.contains($0.name) }
@@ -103,14 +103,14 @@ struct Explanation {
         for limit in limits where limit.subject != .address { note(limit) }
         if let answer = plan.answer { return note(answer.pointee, facts) }
         let upstream = route.upstreams[plan.split.map { Int($0.pointee.target(for: client)) } ?? 0]
-        if plan.split != nil { note("split", "\(client) belongs to \(upstream)") }
+        if plan.split != nil { note("split", "\(client) is assigned to \(upstream)") }
         if let mirror = route.behavior.mirror {
             note("mirror", "\(mirror.percent) % of the requests are copied to \(mirror.upstream)")
         }
         if let compression = plan.compression?.pointee {
             let coding = compression.coding(for: request.head, of: request.bytes, request.fields)
             let decision = coding.map { "\($0.rawValue), if the response is suitable" }
-            note("compression", decision ?? "none that the client accepts")
+            note("compression", decision ?? "the client accepts none of the encodings")
         }
         if plan.cache != nil {
             let method = request.head.traits.method
@@ -138,13 +138,13 @@ struct Explanation {
                 do throws(TokenObjection) {
                     let identity = try settings.identity(of: token.claims, by: provider.name, at: .now())
                     request.fields.drop(shown.field)
-                    note("authentication", "if its signature is right, the token of \(identity.name)")
+                    note("authentication", "the token of \(identity.name), if its signature is valid")
                     return admit(memory.copy(KnownConsumer(identity, in: memory)), access)
                 } catch { note("authentication", "the token is not valid for \(provider.name): \(error)") }
             }
         }
         var (consumer, credential) = (
-            access.consumer(of: head, source, request.fields, among: consumers.index), "the key of"
+            access.consumer(of: head, source, request.fields, among: consumers.index), "the API key of"
         )
         if consumer == nil, access.takesPasswords {
             let room = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.room, alignment: 1)
@@ -152,12 +152,12 @@ struct Explanation {
             if let shown = ShownPassword(in: head, source, request.fields, decodedInto: room) {
                 consumer = consumers.index.consumer(named: shown.name)
                 if consumer?.pointee.password.isEmpty != false { consumer = nil }
-                credential = "if it is right, the password of"
+                credential = "if correct, the password of"
                 if consumer != nil { request.fields.drop(shown.field) }
             }
         }
         if consumer == nil, let forward = access.forward {
-            note("authentication", "another server decides; here it is taken to let the request in")
+            note("authentication", "the forward-auth server decides; assuming that it allows the request")
             return memory.copy(KnownConsumer(forward.pointee.unknownIdentity, in: memory))
         }
         guard let consumer else {
@@ -181,7 +181,7 @@ struct Explanation {
     }
 
     private mutating func note(_ limit: RateLimit) {
-        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.span)), \($0.burst) at once" }
+        let rate = limit.rate.map { "\($0.requests) requests per \(durationText($0.span)), burst \($0.burst)" }
         let concurrent = limit.concurrent.map { "\($0) concurrent requests per node" }
         let settings = [rate, concurrent].compactMap { $0 }.joined(separator: ", ")
         note("rate limit", "\(limit.name): \(settings), by \(limit.subject)\(limit.isDryRun ? " (dry run)" : "")")
@@ -193,7 +193,7 @@ struct Explanation {
         let origin = UnsafeRawBufferPointer(
             rebasing: source[RequestOrigin.find(head, of: source, request.fields).range])
         let isAllowed = cors.allow(origin)
-        note("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "may ask" : "may not ask")")
+        note("preflight", "\(String(decoding: origin, as: UTF8.self)) \(isAllowed ? "is allowed" : "is denied")")
         document.status = isAllowed ? 204 : 403
         return true
     }
@@ -201,7 +201,7 @@ struct Explanation {
     private mutating func note(_ answer: RouteAnswer, _ facts: RequestFacts) {
         switch answer {
         case .given(let status, _):
-            note("respond", "the gateway answers with \(status)")
+            note("respond", "the gateway responds with \(status)")
             document.status = Int(status)
         case .redirect(let status, let place):
             let address = Self.text { place.writeAddress(facts, to: &$0) }
@@ -213,7 +213,7 @@ struct Explanation {
     private mutating func noteBackends(_ backends: [String], of name: String) {
         let algorithm = configuration.upstreams.first { $0.name == name }?.algorithm.rawValue ?? ""
         switch backends.count {
-        case 0: note("backend", "none of \(name) takes requests")
+        case 0: note("backend", "no backend of \(name) is available")
         case 1: note("backend", "\(backends[0]) of \(name)")
         case _: note("backend", "one of \(backends.joined(separator: ", ")) of \(name), by \(algorithm)")
         }

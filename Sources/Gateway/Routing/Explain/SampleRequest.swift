@@ -113,7 +113,7 @@ extension RouteFinder.Conflict {
         }
         let names = readings.map { quoted($0.rawValue) }.joined(separator: " or ")
         return "a backend that \(habits.joined(separator: " and ")) reads \(path), which belongs to the route "
-            + "\(quoted(routes[route].label)) with other access rules; if the backends do not, leave \(names) out of "
+            + "\(quoted(routes[route].label)) with other access rules; if your backends do not, remove \(names) from "
             + "this route's pathReadings"
     }
 }

@@ -95,7 +95,7 @@ struct PatternPlan {
 
     /// - Parameter source: A regular expression that configuration validation has already accepted.
     init(source: String, in memory: PlanMemory) {
-        guard let pattern = try? Pattern(source) else { preconditionFailure("the configuration's patterns are good") }
+        guard let pattern = try? Pattern(source) else { preconditionFailure("the regex was validated earlier") }
         self.init(pattern, in: memory)
     }
 

@@ -11,10 +11,10 @@ package enum PatternFault: Error {
     package var description: String {
         switch self {
         case .unexpected(let text):
-            "\(quoted(text)) has nothing to stand for; for the character itself write \(quoted("\\" + text))"
-        case .unfinished: "a group, class or repetition has no end"
-        case .unsupported(let text): "\(quoted(text)) is not known here"
-        case .tooLong: "it has more than \(Pattern.maximumPlaces) places, counting repetitions"
+            "unexpected \(quoted(text)); to match the character itself, write \(quoted("\\" + text))"
+        case .unfinished: "a group, character class, quantifier or escape is not terminated"
+        case .unsupported(let text): "\(quoted(text)) is not supported"
+        case .tooLong: "it exceeds \(Pattern.maximumPlaces) characters and classes, counting repetitions"
         }
     }
 }

@@ -32,7 +32,7 @@ package enum EncryptionKeyNote: Sendable {
                 throw .invalid(what: "key", offset: 2)
             }
             self = .give(key)
-        case _: throw .invalid(what: "kind of note", offset: 1)
+        case _: throw .invalid(what: "message kind", offset: 1)
         }
         try reader.finish()
     }

@@ -112,13 +112,13 @@ extension CertificateChange: BinaryCodable {
         case 3: change = .issued(name: try reader.readName(), try reader.read())
         case 4:
             change = .failed(
-                name: try reader.readName(), try reader.read(), endsOrder: try reader.readFlag("end of an order"))
+                name: try reader.readName(), try reader.read(), endsOrder: try reader.readFlag("order end flag"))
         case 5:
             change = .forget(
                 try reader.readList("names", limit: ManagedCertificates.Limit.names) { reader throws(DecodingFault) in
                     try reader.readName()
                 })
-        case _: throw .invalid(what: "change of certificates", offset: offset)
+        case _: throw .invalid(what: "certificate change", offset: offset)
         }
         self.init(change, term: try reader.read(), at: try reader.read())
     }

@@ -12,7 +12,7 @@ extension ConsumerChange: BinaryCodable {
         case 4: change = .removeKey(id: try reader.readText("key", limit: Consumers.Limit.nameBytes))
         case 5: change = .setPassword(try reader.read())
         case 6: change = .removePassword
-        case _: throw .invalid(what: "change of a consumer", offset: offset)
+        case _: throw .invalid(what: "consumer change", offset: offset)
         }
         author = try reader.readText("author", limit: Command.Limit.nameBytes)
         at = try reader.read()

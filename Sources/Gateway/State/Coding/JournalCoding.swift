@@ -67,7 +67,7 @@ extension JournalEvent: BinaryCodable {
         case 23:
             let name = try reader.readText("consumer", limit: textLimit)
             guard let event = ConsumerEvent(rawValue: try reader.read()) else {
-                throw .invalid(what: "event of a consumer", offset: start)
+                throw .invalid(what: "consumer event", offset: start)
             }
             self = .consumerChanged(name, event, author: try reader.readText("author", limit: textLimit))
         case 40:
@@ -78,7 +78,7 @@ extension JournalEvent: BinaryCodable {
         case 31:
             self = .certificateFailed(
                 try reader.readText("name", limit: textLimit), reason: try reader.readText("reason", limit: textLimit))
-        case _: throw .invalid(what: "kind of journal entry", offset: start)
+        case _: throw .invalid(what: "journal entry kind", offset: start)
         }
     }
 

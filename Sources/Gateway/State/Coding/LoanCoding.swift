@@ -41,7 +41,7 @@ extension LoanAim: BinaryCodable {
         case 2: self = .recalled(try reader.read())
         case 3: self = .long
         case 4: self = .short
-        default: throw .invalid(what: "aim of a loan", offset: reader.offset - 1)
+        default: throw .invalid(what: "loan target", offset: reader.offset - 1)
         }
     }
 

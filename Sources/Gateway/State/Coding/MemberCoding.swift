@@ -25,7 +25,7 @@ extension MemberChange.Wish: BinaryCodable {
         case 4: self = .remove(try reader.read())
         case 5: self = .drain(try reader.read())
         case 6: self = .undrain(try reader.read())
-        case _: throw .invalid(what: "kind of member change", offset: start)
+        case _: throw .invalid(what: "member change kind", offset: start)
         }
     }
 
@@ -75,7 +75,7 @@ struct KeyedAim: BinaryCodable {
 
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         node = try reader.read()
-        aim = try reader.readWord("aim")
+        aim = try reader.readWord("desired role")
     }
 
     package func write(to writer: inout BinaryWriter) {

@@ -3,7 +3,7 @@ import Posix
 extension BackendNameKey: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
         upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
-        name = try reader.readText("name of backends", limit: Command.Limit.addressBytes)
+        name = try reader.readText("backend DNS name", limit: Command.Limit.addressBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {

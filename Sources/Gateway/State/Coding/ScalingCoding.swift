@@ -7,9 +7,9 @@ extension ScalingHookResult: BinaryCodable {
         switch try reader.read(UInt8.self) {
         case 0: hasSucceeded = false
         case 1: hasSucceeded = true
-        case _: throw .invalid(what: "result of a hook", offset: offset)
+        case _: throw .invalid(what: "hook result", offset: offset)
         }
-        text = try reader.readText("result of a hook", limit: Command.Limit.reasonBytes)
+        text = try reader.readText("hook result", limit: Command.Limit.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -77,7 +77,7 @@ extension ScalingRecords: BinaryCodable {
             upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
             record = ScalingRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
-                at: try reader.read(), hook: try reader.readOptional("result of a hook"))
+                at: try reader.read(), hook: try reader.readOptional("hook result"))
         }
 
         package func write(to writer: inout BinaryWriter) {

@@ -92,7 +92,7 @@ extension ClusterState {
             members[member.id] = member
         }
         let aimLimit = Limit.members + Limit.removedMembers
-        for one in try reader.readList(of: KeyedAim.self, "aims", limit: aimLimit) { aims[one.node] = one.aim }
+        for one in try reader.readList(of: KeyedAim.self, "desired roles", limit: aimLimit) { aims[one.node] = one.aim }
         drained = Set(try reader.readList("drained members", limit: Limit.members))
         journal.nextSequence = try reader.read()
         journal.entries = try reader.readList("journal", limit: Limit.journal)
@@ -126,7 +126,7 @@ extension ClusterState {
         case .cachePurges: cachePurges = try reader.read()
         case .certificates: certificates = try reader.read()
         case .issuerKeys: issuerKeys = try reader.read()
-        case nil: throw .invalid(what: "part of the state", offset: offset)
+        case nil: throw .invalid(what: "section tag", offset: offset)
         }
     }
 }

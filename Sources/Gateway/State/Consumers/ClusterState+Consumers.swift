@@ -48,10 +48,10 @@ package enum ConsumerEvent: UInt8, Hashable, Sendable {
         switch self {
         case .put: "set"
         case .removed: "removed"
-        case .keyAdded: "got a key"
-        case .keyRemoved: "lost a key"
-        case .passwordSet: "got a password"
-        case .passwordRemoved: "lost its password"
+        case .keyAdded: "was given a key"
+        case .keyRemoved: "had a key revoked"
+        case .passwordSet: "had its password set"
+        case .passwordRemoved: "had its password removed"
         }
     }
 }

@@ -67,7 +67,7 @@ extension ClusterState {
         let entry = change.keys.map { IssuerKeys.Entry($0, at: change.at) }
         if issuerKeys.entries[change.url] == entry { return .unchanged }
         if issuerKeys.entries[change.url] == nil, issuerKeys.entries.count == IssuerKeys.Limit.issuers {
-            return .refused(.tooMany(what: "issuers of tokens", limit: IssuerKeys.Limit.issuers))
+            return .refused(.tooMany(what: "token issuers", limit: IssuerKeys.Limit.issuers))
         }
         issuerKeys.entries[change.url] = entry
         return .applied

@@ -122,7 +122,7 @@ extension ConnectionRecord: BinaryCodable {
         place = try reader.read()
         let flow = try reader.read(Flow.self)
         (local, peer) = (flow.local, flow.peer)
-        rest = try reader.readOptional("rest")
+        rest = try reader.readOptional("idle state")
     }
 }
 

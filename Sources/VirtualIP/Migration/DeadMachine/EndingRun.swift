@@ -11,7 +11,7 @@ struct EndingRun: ~Copyable {
     mutating func add(_ records: [ConnectionRecord]) {
         for address in Set(records.map(\.local.ip)) where sockets[address] == nil {
             do throws(SystemError) { sockets[address] = try RawTCPSocket(at: address, hears: false) } catch {
-                Log.warning("vip: cannot tell clients of \(address) that their connections closed: \(error)")
+                Log.warning("vip: cannot reset the lost client connections to \(address): \(error)")
             }
         }
         core.add(records.filter { sockets[$0.local.ip] != nil }, at: .now())

@@ -23,10 +23,10 @@ package final class CustodyTable: @unchecked Sendable {
     package convenience init(capacity: Int) throws(SystemError) {
         precondition(1...Self.capacityLimit ~= capacity, "capacity out of range")
         let raw = clinux_memfd("gwnode-custody")
-        guard raw >= 0 else { throw SystemError("make shared memory") }
+        guard raw >= 0 else { throw SystemError("create shared memory") }
         let memory = FileDescriptor(owning: raw)
         guard ftruncate(memory.raw, capacity * MemoryLayout<Entry>.stride) == 0 else {
-            throw SystemError("make shared memory")
+            throw SystemError("create shared memory")
         }
         try self.init(memory: memory)
     }
@@ -34,12 +34,12 @@ package final class CustodyTable: @unchecked Sendable {
     /// Maps a table whose memfd another process has passed.
     package init(memory: consuming FileDescriptor) throws(SystemError) {
         var status = stat()
-        guard fstat(memory.raw, &status) == 0 else { throw SystemError("use shared memory") }
+        guard fstat(memory.raw, &status) == 0 else { throw SystemError("map shared memory") }
         capacity = Int(status.st_size) / MemoryLayout<Entry>.stride
-        guard 1...Self.capacityLimit ~= capacity else { throw SystemError("use shared memory", code: EINVAL) }
+        guard 1...Self.capacityLimit ~= capacity else { throw SystemError("map shared memory", code: EINVAL) }
         let bytes = capacity * MemoryLayout<Entry>.stride
         let address = mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, memory.raw, 0)
-        guard let address, address != MAP_FAILED else { throw SystemError("use shared memory") }
+        guard let address, address != MAP_FAILED else { throw SystemError("map shared memory") }
         entries = address.bindMemory(to: Entry.self, capacity: capacity)
         descriptor = memory
     }

@@ -51,7 +51,7 @@ final class OpenDoor: Sendable {
             isBound = AbstractAddress(ExclusiveName.variant(of: name)).with { bind(socket.raw, $0, $1) } == 0
         }
         guard isBound, listen(socket.raw, 4) == 0 else {
-            throw SystemError("wait for the next gateway of", interface)
+            throw SystemError("listen for a restarted gateway on", interface)
         }
         listening = socket
     }
@@ -151,7 +151,7 @@ package struct FormerGuard: ~Copyable {
     private static func ended(_ bytes: [UInt8]) -> [ConnectionRecord.Flow] {
         var reader = BinaryReader(bytes)
         do throws(DecodingFault) {
-            return try reader.readList("connections that end", limit: OrphanDoor.endedCount)
+            return try reader.readList("ended connections", limit: OrphanDoor.endedCount)
         } catch {
             Log.error("vip: cannot read the connections of the previous guard: \(error)")
             return []

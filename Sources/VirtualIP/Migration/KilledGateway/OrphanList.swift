@@ -35,7 +35,7 @@ package struct OrphanList: Equatable, Sendable {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
         images = try reader.readList("connections", limit: Custody.capacity)
-        ended = try reader.readList("connections that end", limit: SharedConnections.capacity)
+        ended = try reader.readList("ended connections", limit: SharedConnections.capacity)
         try reader.finish()
     }
 }

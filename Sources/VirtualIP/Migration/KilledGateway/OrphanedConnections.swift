@@ -45,7 +45,7 @@ final class OrphanedConnections: Sendable {
             let list = OrphanList(left.images, open: open.all().union(all))
             Log.info(
                 "guard: keeping \(list.images.count) open connections for the next holder of their addresses, "
-                    + "\(list.ended.count) end")
+                    + "\(list.ended.count) cannot be kept")
             serve(left, list)
             withExtendedLifetime(left) {}
         }

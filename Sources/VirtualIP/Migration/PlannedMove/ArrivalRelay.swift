@@ -162,7 +162,7 @@ package final class ArrivalRelay: Sendable {
             case .four: ETH_P_IP
             case .six: ETH_P_IPV6
             }
-        try? socket.send("an arrival", forward.packet.bytes, protocolNumber, to: forward.target)
+        try? socket.send("a relayed packet", forward.packet.bytes, protocolNumber, to: forward.target)
     }
 
     /// Returns the interface's MTU, or 1500 if it cannot be read.

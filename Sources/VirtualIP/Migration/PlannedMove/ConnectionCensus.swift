@@ -15,7 +15,7 @@ package struct ConnectionCensus: ~Copyable {
 
     package init() throws(SystemError) {
         let raw = socket(AF_NETLINK, Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue), NETLINK_SOCK_DIAG)
-        guard raw >= 0 else { throw SystemError("open a socket for diagnosis") }
+        guard raw >= 0 else { throw SystemError("open a sock_diag socket") }
         descriptor = FileDescriptor(owning: raw)
         var timeout = Self.answerTimeout
         setsockopt(raw, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size))
@@ -66,7 +66,7 @@ package struct ConnectionCensus: ~Copyable {
         message.append(request)
         let bytes = message.finished()
         guard Glibc.send(descriptor.raw, bytes, bytes.count, 0) == bytes.count else {
-            throw SystemError("ask for connections")
+            throw SystemError("list connections")
         }
         while try !takeAnswer(addresses, body) {}
     }

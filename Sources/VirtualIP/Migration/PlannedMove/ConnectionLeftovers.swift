@@ -64,12 +64,12 @@ extension ConnectionCensus {
         message.append(request)
         let bytes = message.finished()
         guard Glibc.send(descriptor.raw, bytes, bytes.count, 0) == bytes.count else {
-            throw SystemError("ask for a connection")
+            throw SystemError("look up a connection")
         }
         return try withUnsafeTemporaryAllocation(byteCount: 4096, alignment: 8) { buffer throws(SystemError) in
             let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, 0) }
             let headerBytes = MemoryLayout<nlmsghdr>.size
-            guard count >= headerBytes else { throw SystemError("ask for a connection") }
+            guard count >= headerBytes else { throw SystemError("look up a connection") }
             guard Int32(buffer.loadUnaligned(as: nlmsghdr.self).nlmsg_type) == SOCK_DIAG_BY_FAMILY else { return nil }
             return Found(UnsafeRawBufferPointer(rebasing: buffer[headerBytes..<count]))
         }

@@ -50,7 +50,7 @@ package enum MigrationNote: Equatable, Sendable {
         case 3: self = .shared(try reader.readBytes("records", limit: Self.recordsLimit))
         case 4: self = .withdrawn(move: try reader.read())
         case 5: self = .abandoned(try reader.readBytes("records", limit: Self.recordsLimit))
-        case _: throw .invalid(what: "kind of note", offset: reader.offset - 1)
+        case _: throw .invalid(what: "message kind", offset: reader.offset - 1)
         }
         try reader.finish()
     }

@@ -53,7 +53,7 @@ extension MigrationOffer: BinaryCodable {
         self.addresses = addresses
         isLast = try reader.read(UInt8.self) == 1
         images = try reader.readList("connections", limit: Self.limit)
-        left = try reader.readList("connections that are left", limit: ConnectionRecords.limit)
+        left = try reader.readList("connections to reset", limit: ConnectionRecords.limit)
         guard (images.map(\.local.ip) + left.map(\.local.ip)).allSatisfy(addresses.contains) else {
             throw .invalid(what: "address of a connection", offset: reader.offset)
         }

@@ -47,11 +47,11 @@ final class AddressTroubles: Sendable {
         case .refused:
             Problem(
                 "\(Self.subject)\(address)", .outage, what: "\(node) cannot hold \(address): \(trouble.detail)",
-                effect: "clients of \(address) get no answer", command: "ip address", since: .now())
+                effect: "clients of \(address) get no response", command: "ip address", since: .now())
         case .takenAway:
             Problem(
                 "\(Self.subject)\(address)", .outage, what: "\(node) lost \(address): \(trouble.detail)",
-                effect: "clients of \(address) get no answer until it returns", command: "ip address", since: .now())
+                effect: "clients of \(address) get no response until it returns", command: "ip address", since: .now())
         case .heldElsewhere:
             Problem(
                 "\(Self.subject)\(address)", .outage,

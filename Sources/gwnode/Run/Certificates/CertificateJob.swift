@@ -26,7 +26,7 @@ struct CertificateJob {
         _ wanted: ManagedName, number: UInt64, term: Term, _ state: ManagedCertificates, _ sealing: SealingKey,
         challenges: [ACMEChallenge.Kind]
     ) throws(TLSFailure) {
-        guard let directory = WebAddress(wanted.directory) else { throw TLSFailure("no address: \(wanted.directory)") }
+        guard let directory = WebAddress(wanted.directory) else { throw TLSFailure("not a URL: \(wanted.directory)") }
         try ACMERestriction.check(directory)
         self.wanted = wanted
         self.number = number
@@ -69,7 +69,7 @@ struct CertificateJob {
     func certificate(_ chain: [UInt8]) throws(TLSFailure) -> ManagedCertificate {
         let certificate = try ServerCertificate(chain: chain, key: key, name: wanted.name)
         guard certificate.names.contains(wanted.name), chain.count <= ManagedCertificates.Limit.chainBytes else {
-            throw TLSFailure("the ACME server issued a certificate for something else")
+            throw TLSFailure("the ACME server issued a certificate that is for another name or is too large")
         }
         return ManagedCertificate(
             directory: wanted.directory, chain: chain, key: secret, startSeconds: Int64(certificate.startSeconds),

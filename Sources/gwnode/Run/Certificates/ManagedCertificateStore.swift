@@ -54,7 +54,7 @@ struct ManagedCertificateStore {
         do throws(TLSFailure) {
             return try ChallengeCertificate(name: order.name, authorization: challenge.authorization)
         } catch {
-            Log.error("acme: cannot answer the ACME server: \(error)")
+            Log.error("acme: cannot create the TLS-ALPN-01 challenge certificate: \(error)")
             return nil
         }
     }

@@ -170,7 +170,7 @@ final class OwnProposals {
             serving.supplement.note(
                 subject, .outage,
                 what: "cannot apply \(seed.path): \(Refusal.unknownToMembers(need, strangers))",
-                effect: "clients get no answer")
+                effect: "clients get no response")
             return nil
         }
         serving.supplement.settle(subject)

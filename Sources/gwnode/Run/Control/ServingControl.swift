@@ -319,7 +319,7 @@ final class ServingControl {
                 what: "cannot listen on \(endpoint.address): \(SystemError.message(for: error.code))",
                 effect: isTaken
                     ? "clients of this address reach another program, or nothing"
-                    : "clients of this address get no answer",
+                    : "clients of this address get no response",
                 command: isTaken ? "ss -ltnp 'sport = :\(endpoint.address.port)'" : "journalctl -u gwnode -n 50")
         }
     }

@@ -13,7 +13,7 @@ extension NodeServices {
                     switch outcome {
                     case .applied, .unchanged: .success(())
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("a cache is purged")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a cache purge")
                     }
                 })
         }

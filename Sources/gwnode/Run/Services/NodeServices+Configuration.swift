@@ -43,7 +43,7 @@ extension NodeServices {
                         .success(AppliedConfiguration(revision: revision, warnings: warnings))
                     case .refused(let refusal): .failure(.refused(refusal))
                     case .applied, .unchanged, .keyChanged:
-                        preconditionFailure("a configuration is configured or refused")
+                        preconditionFailure("unexpected outcome of a configuration change")
                     }
                 })
         }

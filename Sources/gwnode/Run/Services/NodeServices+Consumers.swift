@@ -11,7 +11,7 @@ extension NodeServices {
                     switch outcome {
                     case .applied, .unchanged: .success(())
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("a consumer is changed or refused")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a consumer change")
                     }
                 })
         }

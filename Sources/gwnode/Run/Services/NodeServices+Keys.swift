@@ -23,7 +23,7 @@ extension NodeServices {
                             case .keyChanged(let revision): .success(revision)
                             case .unchanged: .success(nil)
                             case .refused(let refusal): .failure(.refused(refusal))
-                            case .applied, .configured: preconditionFailure("a key is changed, not there, or refused")
+                            case .applied, .configured: preconditionFailure("unexpected outcome of a key change")
                             }
                         })
                 }

@@ -15,7 +15,7 @@ extension NodeServices {
         let current = view.current
         if let entry = current?.state.registrations.entries[key], entry.registration == registration {
             guard let raft = current?.raft, raft.hasQuorum, raft.leader != nil else {
-                return completion(.failure(.unavailable("no leader would receive the renewal; ask another node")))
+                return completion(.failure(.unavailable("no leader would receive the renewal; try another node")))
             }
             renewals.note(entry.serial)
             return completion(.success(true))
@@ -34,7 +34,7 @@ extension NodeServices {
                     case .applied: .success(false)
                     case .unchanged: .success(true)
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("a registration is taken or refused")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a registration")
                     }
                 })
         }
@@ -47,7 +47,7 @@ extension NodeServices {
                     switch outcome {
                     case .applied, .unchanged: .success(())
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("a registration is removed or refused")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a deregistration")
                     }
                 })
         }

@@ -126,7 +126,7 @@ struct NodeServices: Sendable {
                     switch outcome {
                     case .applied, .unchanged: .success(())
                     case .refused(let refusal): .failure(.refused(refusal))
-                    case .configured, .keyChanged: preconditionFailure("a mode is set or refused")
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a backend mode change")
                     }
                 })
         }
@@ -170,9 +170,9 @@ extension AdminFailure {
 
     init(_ error: ReadError) {
         switch error {
-        case .noLeader, .timedOut: self = .unavailable("no quorum; use `--stale` to see what this node has")
+        case .noLeader, .timedOut: self = .unavailable("no quorum; use `--stale` to read this node's local state")
         case .overloaded: self = .unavailable("too many pending reads, try again")
-        case .stopping: self = .unavailable("this node is stopping; ask another one")
+        case .stopping: self = .unavailable("this node is stopping; try another one")
         }
     }
 }

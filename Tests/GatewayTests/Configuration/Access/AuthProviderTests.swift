@@ -72,8 +72,8 @@ import Testing
 
     @Test(arguments: [
         ("{ name: 'a', type: 'jwt' }", "[]", "authProviders[0].keys: missing"),
-        ("{ name: 'a', type: 'jwt', keys: '{}' }", "[]", "authProviders[0].keys: no JWK set"),
-        ("{ name: 'a', type: 'jwt', keys: '\(TestIssuer().keys)' }", "[]", "no key is for one of the algorithms"),
+        ("{ name: 'a', type: 'jwt', keys: '{}' }", "[]", "authProviders[0].keys: not a JWK set"),
+        ("{ name: 'a', type: 'jwt', keys: '\(TestIssuer().keys)' }", "[]", "no key matches an accepted algorithm"),
         (
             "{ name: 'a', type: 'jwt', keys: 'k', claimHeaders: { 'X-Consumer-Name': 'a' } }", "[]",
             "\"X-Consumer-Name\" is set by the gateway itself"
@@ -100,7 +100,7 @@ import Testing
         ),
         (
             "{ name: 'a', type: 'forward', upstream: 'a', signIn: '/in?as={consumer}' }", "[]",
-            "authProviders[0].signIn: has {consumer}, but clients are sent there before anybody knows who they are"
+            "authProviders[0].signIn: uses {consumer}, but clients are redirected before they are authenticated"
         ),
         ("", "['sso']", "routes[0].auth[0]: there is no auth provider \"sso\"; define it"),
     ])

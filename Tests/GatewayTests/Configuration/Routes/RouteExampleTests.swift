@@ -31,8 +31,8 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{ path: '/', upstream: 'a', listeners: ['http'] }", "http redirects them all"),
-        ("{ path: '/', upstream: 'a', match: { methods: ['TRACE'] } }", "the gateway answers TRACE with 501"),
+        ("{ path: '/', upstream: 'a', listeners: ['http'] }", "http redirects all requests"),
+        ("{ path: '/', upstream: 'a', match: { methods: ['TRACE'] } }", "the gateway rejects TRACE with 501"),
         (
             "{ path: '/a', pathType: 'exact', upstream: 'a', match: { path: { regex: '/a/.+' } } }",
             "its path does not match /a/.+"

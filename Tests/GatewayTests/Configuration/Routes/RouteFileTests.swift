@@ -114,7 +114,7 @@ import Testing
         ("{ path: '/', redirect: { to: '/b', status: 304 } }", "routes[0].redirect.status: not a redirect"),
         (
             "{ path: '/', respond: { status: 204, body: 'x' } }",
-            "routes[0].respond.body: an answer with this status has none"
+            "routes[0].respond.body: a response with this status cannot have a body"
         ),
         ("{ path: '/', respond: { type: 'html' } }", "routes[0].respond.type: \"html\" is not a content type"),
         (
@@ -147,7 +147,7 @@ import Testing
         ),
         (
             "{ path: '/', upstream: 'a', cors: { credentials: true } }",
-            "routes[0].cors.credentials: with credentials, every page could act"
+            "routes[0].cors.credentials: with credentials, any website could act"
         ),
         (
             "{ path: '/', upstream: 'a', cors: { origins: ['https://a.org/'] } }",
@@ -155,15 +155,15 @@ import Testing
         ),
         (
             "{ path: '/', upstream: 'a', match: { methods: ['get'] } }",
-            "routes[0].match.methods[0]: \"get\" is another method"
+            "routes[0].match.methods[0]: \"get\" is not uppercase"
         ),
         (
             "{ path: '/', upstream: 'a', match: { headers: { Host: 'b' } } }",
-            "routes[0].match.headers.Host: the route's host decides about \"Host\"; use host of the route"
+            "routes[0].match.headers.Host: \"Host\" cannot be matched as a header; use the route's host key"
         ),
         (
             "{ path: '/', upstream: 'a', match: { query: { a: 1 } } }",
-            "routes[0].match.query.a: found a number; use a text, true or"
+            "routes[0].match.query.a: found a number; use a string, true or"
         ),
         (
             "{ path: '/', upstream: 'a', match: { path: { regex: '(a' } } }",

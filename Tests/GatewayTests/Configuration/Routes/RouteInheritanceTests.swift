@@ -83,7 +83,7 @@ import Testing
         let policy = "policies: [{ name: 'p', cors: { origins: 'https://a.org', credentials: true } }]"
         #expect(
             problems(route, policy) == [
-                "routes[0].cors.credentials: with credentials, every page could act as the user; set origins"
+                "routes[0].cors.credentials: with credentials, any website could act as the user; set origins"
             ])
     }
 }

@@ -152,7 +152,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("{}", "it has no array `keys`"), ("{ keys: [] }", "there is no key"), ("x", "no JWK set"),
+        ("{}", "it has no `keys` array"), ("{ keys: [] }", "there is no key"), ("x", "not a JWK set"),
         ("{ kty: 'oct', k: 'c2hvcnQ' }", "a secret has fewer than 32 bytes"),
         ("{ kty: 'EC', crv: 'P-256', x: 'AA' }", "`y`"),
         ("{ kty: 'RSA', n: 'AQAB', e: 'AQAB' }", "an RSA key has fewer than 2048 bits"),

@@ -2,43 +2,43 @@ extension AdminOperation {
     var description: OperationDescription {
         switch self {
         case .getDashboard:
-            .init(tag: .node, summary: "The dashboard, a page for people.", answer: .text("text/html; charset=utf-8"))
-        case .getLiveness: .init(tag: .node, summary: "Whether the process answers at all.", answer: .text())
+            .init(tag: .node, summary: "The web dashboard.", answer: .text("text/html; charset=utf-8"))
+        case .getLiveness: .init(tag: .node, summary: "Liveness probe: succeeds if the process responds.", answer: .text())
         case .getReadiness:
             .init(
-                tag: .node, summary: "Whether the node serves clients and is not drained.", answer: .text(),
+                tag: .node, summary: "Readiness probe: succeeds if the node serves clients and is not drained.", answer: .text(),
                 problems: [503])
         case .getMetrics:
             .init(
-                tag: .node, summary: "The node's metrics, for Prometheus.",
+                tag: .node, summary: "The node's metrics in the Prometheus text format.",
                 answer: .text("text/plain; version=0.0.4; charset=utf-8"))
         case .getDocument:
             .init(
-                tag: .node, summary: "This document.",
+                tag: .node, summary: "This OpenAPI document.",
                 answer: .init(schema: ["type": "object", "required": ["openapi", "info", "paths"]]))
         case .getVersion: .init(tag: .node, summary: "The node's version.", answer: .document(VersionDocument.self))
-        case .getNode: .init(tag: .node, summary: "Who the asked node is.", answer: .document(NodeDocument.self))
+        case .getNode: .init(tag: .node, summary: "The identity of the responding node.", answer: .document(NodeDocument.self))
         case .upgradeNode:
             .init(
                 tag: .node,
-                summary: "Starts the program that was installed in place of the running one, which takes over. Answers "
-                    + "when it has.",
+                summary: "Replaces the running process with the installed binary. Responds when the new process "
+                    + "has taken over.",
                 answer: .document(UpgradeDocument.self), problems: [409, 503])
-        case .getStatus: .reading(.cluster, "All about nodes, addresses and backends.", StatusDocument.self)
-        case .getHealth: .reading(.cluster, "Whether all is well, and what is not.", HealthDocument.self)
-        case .getLeader: .reading(.cluster, "Who leads.", LeaderDocument.self)
+        case .getStatus: .reading(.cluster, "The status of nodes, addresses and backends.", StatusDocument.self)
+        case .getHealth: .reading(.cluster, "The health of the cluster and its problems.", HealthDocument.self)
+        case .getLeader: .reading(.cluster, "The current leader.", LeaderDocument.self)
         case .transferLeadership:
             .init(
-                tag: .cluster, summary: "Hands leadership, and the virtual addresses with it, to another voter.",
+                tag: .cluster, summary: "Transfers leadership and the virtual addresses to another voter.",
                 body: .document(LeadershipMoveDocument.self, isRequired: false),
                 answer: .document(WishDocument.self, status: 202), problems: OperationDescription.writing + [409])
         case .listEvents:
             .reading(
-                .cluster, "The last things that happened, oldest first.", EventsDocument.self,
-                [.query("after", "Only those with a higher sequence number.", OperationDescription.Parameter.number)])
+                .cluster, "The most recent cluster events, oldest first.", EventsDocument.self,
+                [.query("after", "Only events after this sequence number.", OperationDescription.Parameter.number)])
         case .getSnapshot:
             .init(
-                tag: .cluster, summary: "All that the nodes agree on, as a file for `gwnode snapshot restore`.",
+                tag: .cluster, summary: "A backup of the replicated state, for `gwnode snapshot restore`.",
                 parameters: [.stale], answer: .text("application/octet-stream"),
                 problems: OperationDescription.reading)
         case .listConsumers: .reading(.consumers, "All consumers, without their keys.", ConsumersDocument.self)
@@ -46,21 +46,21 @@ extension AdminOperation {
             .consumerChange(
                 "Adds a consumer, or changes its groups.", [.consumer],
                 body: .document(ConsumerDocument.self, isRequired: false))
-        case .removeConsumer: .consumerChange("Removes a consumer. Its keys are refused at once.", [.consumer])
+        case .removeConsumer: .consumerChange("Removes a consumer. Its keys stop working immediately.", [.consumer])
         case .makeConsumerKey:
             .init(
-                tag: .consumers, summary: "Makes a key, which is told only in this answer.", parameters: [.consumer],
+                tag: .consumers, summary: "Creates an API key, which is revealed only in this response.", parameters: [.consumer],
                 answer: .document(NewKeyDocument.self), problems: OperationDescription.writing + [404, 409])
         case .removeConsumerKey:
-            .consumerChange("Revokes a key. It is refused at once.", [.consumer, .consumerKey])
+            .consumerChange("Revokes an API key immediately.", [.consumer, .consumerKey])
         case .putConsumerPassword:
             .consumerChange(
-                "Sets the password. Only a slow hash of it is kept.", [.consumer],
+                "Sets the password. Only its yescrypt hash is stored.", [.consumer],
                 body: .document(PasswordDocument.self))
-        case .removeConsumerPassword: .consumerChange("Removes the password. It is refused at once.", [.consumer])
+        case .removeConsumerPassword: .consumerChange("Revokes the password immediately.", [.consumer])
         case .purgeCache:
             .init(
-                tag: .routes, summary: "Removes responses from the caches of all nodes: a path, a tag, or all.",
+                tag: .routes, summary: "Purges cached responses on all nodes: by path, by tag, or all.",
                 body: .document(CachePurgeDocument.self), answer: .document(WishDocument.self),
                 problems: OperationDescription.writing + [409])
         case .getLive:
@@ -70,11 +70,11 @@ extension AdminOperation {
         case .watch: .watch
         case .getConfiguration: .configuration
         case .putConfiguration: .upload
-        case .getHistory: .reading(.configuration, "The revisions that are kept.", HistoryDocument.self)
+        case .getHistory: .reading(.configuration, "The retained configuration revisions.", HistoryDocument.self)
         case .getDifference: .difference
         case .rollBack:
             .init(
-                tag: .configuration, summary: "Puts the text of an earlier revision in force, as a new one.",
+                tag: .configuration, summary: "Applies the text of an earlier revision as a new revision.",
                 parameters: [.ifMatch], body: .document(RollbackDocument.self, isRequired: false),
                 answer: .document(RestoredDocument.self), problems: OperationDescription.writing + [404, 412, 422])
         case .listUpstreams, .listBackends:
@@ -90,7 +90,7 @@ extension AdminOperation {
                 answer: .document(BackendModeDocument.self), problems: OperationDescription.writing + [404])
         case .putBackend:
             .backendEdit(
-                "Adds a backend to the configuration, or changes its weight. Every other byte of the text stays.",
+                "Adds a backend to the configuration, or changes its weight. The rest of the text is preserved.",
                 body: .document(BackendWeightDocument.self, isRequired: false))
         case .removeBackend: .backendEdit("Removes a backend from the configuration.")
         case .explainRequest: .explanation
@@ -98,39 +98,39 @@ extension AdminOperation {
             .init(
                 tag: .routes,
                 summary:
-                    "Changes the share that an upstream has of a route's clients. Every other byte of the text stays.",
+                    "Changes an upstream's weight in a route's traffic split. The rest of the text is preserved.",
                 parameters: [.route, .upstream, .ifMatch], body: .document(RouteWeightDocument.self),
                 answer: .document(RevisionDocument.self), problems: OperationDescription.writing + [404, 409, 412, 422])
         case .listRegistrations:
             .reading(
-                .upstreams, "The backends that registered themselves.", RegistrationsDocument.self, [.upstream],
+                .upstreams, "The upstream's self-registered backends.", RegistrationsDocument.self, [.upstream],
                 problems: [404])
         case .putRegistration:
             .init(
                 tag: .upstreams,
                 summary:
-                    "Registers a backend, or renews what it said before. Without a renewal it goes after its time.",
+                    "Registers a backend, or renews its registration, which otherwise expires after ttlSeconds.",
                 parameters: [.upstream, .registration], body: .document(RegistrationDocument.self),
                 answer: .document(RegisteredDocument.self), problems: OperationDescription.writing + [404, 409])
         case .deleteRegistration:
             .init(
-                tag: .upstreams, summary: "Takes a registered backend off at once.",
+                tag: .upstreams, summary: "Deregisters a backend immediately.",
                 parameters: [.upstream, .registration], answer: .document(WishDocument.self),
                 problems: OperationDescription.writing + [404])
-        case .listMembers: .reading(.members, "All members, dead ones too.", MembersDocument.self)
+        case .listMembers: .reading(.members, "All members, including unreachable ones.", MembersDocument.self)
         case .addMember:
             .wish("Adds a node to the running cluster.", body: .document(NewMemberDocument.self))
-        case .removeMember: .wish("Removes a node, dead or alive, for good.")
-        case .promoteMember: .wish("Gives a learner a vote once it has caught up.")
+        case .removeMember: .wish("Permanently removes a node, whether or not it is reachable.")
+        case .promoteMember: .wish("Promotes a learner to voter once it has caught up.")
         case .drainMember:
-            .wish("Lets a node neither lead nor hold virtual addresses while another can; it hands over without loss.")
-        case .undrainMember: .wish("Lets a drained node lead again.")
+            .wish("Drains a node: it hands leadership and virtual addresses over without loss if another can take them.")
+        case .undrainMember: .wish("Allows a drained node to lead again.")
         case .listKeys:
             .reading(
-                .keys, "The keys that begin with a prefix.", KeysDocument.self,
+                .keys, "The keys that start with a prefix.", KeysDocument.self,
                 [
                     .query(
-                        "prefix", "What they begin with.",
+                        "prefix", "Only keys that start with this prefix.",
                         ["type": "string", "pattern": "^[A-Za-z0-9._/-]*$", "maxLength": 128])
                 ])
         case .getKey: .key
@@ -183,38 +183,38 @@ extension OperationDescription {
     }
 
     fileprivate static let configuration = Self(
-        tag: .configuration, summary: "The text of the configuration in force, or of an earlier one.",
-        parameters: [.revision("revision", "Which one."), .stale],
+        tag: .configuration, summary: "The text of the active configuration, or of an earlier revision.",
+        parameters: [.revision("revision", "The revision to return. Default: the active one."), .stale],
         answer: .text("application/json5", hasEntityTag: true), problems: reading + [404])
 
     fileprivate static let explanation = Self(
         tag: .routes,
-        summary: "Which route takes a request, why, and what becomes of it. Nothing is sent to a backend.",
+        summary: "Explains which route matches a request and how it is handled. Nothing is sent to a backend.",
         parameters: [
-            .query("url", "The address, as in https://example.org/api?x=1.", ["type": "string"]),
-            .query("method", "The method. Default: GET.", ["type": "string"]),
-            .query("headers", "A line for each, as in `X-Beta: 1`.", ["type": "string"]),
-            .query("client", "The client's address.", ["type": "string"]), .stale,
+            .query("url", "The request URL, such as https://example.org/api?x=1.", ["type": "string"]),
+            .query("method", "The request method. Default: GET.", ["type": "string"]),
+            .query("headers", "The request headers, one per line, such as `X-Beta: 1`.", ["type": "string"]),
+            .query("client", "The client's IP address.", ["type": "string"]), .stale,
         ], answer: .document(ExplanationDocument.self), problems: reading + [409])
 
     fileprivate static let watch = Self(
         tag: .cluster,
-        summary: "What happens, as server-sent events without end: hello, history, status, sample, event.",
+        summary: "A stream of server-sent events of these types: hello, history, status, sample, event.",
         parameters: [
-            .query("only", "The kinds wanted, separated by commas.", ["type": "string"]),
-            .query("after", "Of what has happened, only events with a higher number.", Parameter.number),
+            .query("only", "The message types to send, separated by commas.", ["type": "string"]),
+            .query("after", "Replay only past events after this sequence number.", Parameter.number),
             Parameter(
-                name: "Last-Event-ID", place: .header, summary: "The same, as browsers send it.",
+                name: "Last-Event-ID", place: .header, summary: "Like `after`. Browsers send it when they reconnect.",
                 schema: Parameter.number),
         ],
         answer: .text("text/event-stream"), problems: [503])
 
     fileprivate static let upload = Self(
-        tag: .configuration, summary: "Puts a configuration in force on the whole cluster, or only checks it.",
+        tag: .configuration, summary: "Applies a configuration to the whole cluster, or only validates it.",
         parameters: [
-            .query("validate", "Only check it.", ["type": "string", "enum": ["only"]]),
-            .query("name", "The file's name, for the lines of problems.", ["type": "string"]),
-            .query("message", "Why, for the history.", ["type": "string"]), .ifMatch,
+            .query("validate", "Validate the configuration without applying it.", ["type": "string", "enum": ["only"]]),
+            .query("name", "The file name to show in validation messages.", ["type": "string"]),
+            .query("message", "A description of the change, for the history.", ["type": "string"]), .ifMatch,
         ],
         body: Body(
             contentType: "application/json5",
@@ -222,14 +222,14 @@ extension OperationDescription {
         answer: .document(RevisionDocument.self), problems: writing + [412, 422])
 
     fileprivate static let difference = Self(
-        tag: .configuration, summary: "What a revision has changed, as a unified diff.",
+        tag: .configuration, summary: "The changes between two revisions, as a unified diff.",
         parameters: [
-            .revision("from", "The older revision. Default: the one before the one in force."),
-            .revision("to", "The newer revision. Default: the one in force."), .stale,
+            .revision("from", "The older revision. Default: the one before the active one."),
+            .revision("to", "The newer revision. Default: the active one."), .stale,
         ], answer: .text(), problems: reading + [404])
 
     fileprivate static let key = Self(
-        tag: .keys, summary: "The value of a key, as it was put there.", parameters: [.key, .stale],
+        tag: .keys, summary: "The value of a key, exactly as it was stored.", parameters: [.key, .stale],
         answer: .text("application/octet-stream", hasEntityTag: true), problems: reading + [404])
 
     fileprivate static func keyChange(

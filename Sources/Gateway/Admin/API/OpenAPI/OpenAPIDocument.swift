@@ -12,10 +12,10 @@ package enum OpenAPIDocument {
             "info": [
                 "title": "gwnode admin API", "version": .string(version),
                 "description": """
-                Any node can be asked; changes are forwarded to the leader. Refusals are problem details (RFC \
-                9457). 503 with `retryable` means that nothing was changed, 504 that a change may still come. \
-                A node with `adminToken` wants the token with all requests but those for /livez and /readyz. \
-                Documents may get new members in later versions.
+                Any node accepts requests and forwards changes to the leader. Errors are problem details (RFC \
+                9457). 503 with `retryable` means that nothing was changed, 504 that a change may still apply. \
+                A node with `adminToken` requires the token for all paths except /, /livez and /readyz. \
+                Later versions may add properties to any document.
                 """,
                 "license": ["name": "Apache-2.0", "identifier": "Apache-2.0"],
             ],

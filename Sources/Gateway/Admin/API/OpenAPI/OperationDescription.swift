@@ -65,7 +65,7 @@ extension OperationDescription.Parameter {
     }
 
     static let stale = query(
-        "stale", "Take what the asked node has, which may be old, without asking a quorum. The name alone is enough.",
+        "stale", "Read the node's local state, which may be out of date, without a quorum. No value is needed.",
         ["type": "string", "enum": ["", "true", "false"]])
     static let upstream = path("upstream", "The name of an upstream.", name)
     static let address = path(
@@ -74,19 +74,19 @@ extension OperationDescription.Parameter {
     static let route = path(
         "route", "The name of a route with a split, its path, or its host and path.",
         ["type": "string", "examples": ["checkout", "example.org/v1"]])
-    static let registration = path("name", "What the backend calls itself.", name)
+    static let registration = path("name", "The name under which the backend registers.", name)
     static let consumer = path("consumer", "The name of a consumer.", name)
-    static let consumerKey = path("id", "How a key begins, as the list of consumers shows it.", ["type": "string"])
+    static let consumerKey = path("id", "The key's ID, as shown in the list of consumers.", ["type": "string"])
     static let node = path(
         "id", "The id of a node.",
         ["type": "integer", "minimum": 1, "maximum": .integer(NodeConfiguration.nodeIDs.upperBound)])
-    static let key = path("key", "The name of a key: \(KeyName.rule). Slashes may stand as they are.", keySchema)
+    static let key = path("key", "The name of a key: \(KeyName.rule). Slashes need no escaping.", keySchema)
     static let ifMatch = Self(
         name: "If-Match", place: .header,
-        summary: "The revisions of which one has to be in force, each in quotes, or *.",
+        summary: "Quoted revisions, one of which must be the current one, or *.",
         schema: ["type": "string", "pattern": #"^(\*|"[0-9]{1,19}"(, ?"[0-9]{1,19}"){0,15})$"#])
     static let ifNoneMatch = Self(
-        name: "If-None-Match", place: .header, summary: "*: only if there is none yet. Not beside If-Match.",
+        name: "If-None-Match", place: .header, summary: "Use * to write only if the key does not exist. Excludes If-Match.",
         schema: ["type": "string", "enum": ["*"]])
 
     static func revision(_ name: String, _ summary: String) -> Self { query(name, summary, number) }

@@ -17,7 +17,7 @@ extension AdminRoute {
 
     static func wantedRevision(_ request: AdminRequest) throws(Refused) -> Revision? {
         if request.body.isEmpty { return nil }
-        let form = "{\"revision\": 3}, or nothing for the revision before that in force"
+        let form = "{\"revision\": 3}, or an empty body for the previous revision"
         return try document(RollbackDocument.self, in: request, form: form).revision.map { Revision($0) }
     }
 

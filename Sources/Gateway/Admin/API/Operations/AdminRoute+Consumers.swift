@@ -33,7 +33,7 @@ extension AdminRoute.PathParameters {
     func consumer() throws(AdminRoute.Refused) -> String {
         guard Schema<String>.isName(self["consumer"]) else {
             throw AdminRoute.refused(
-                400, "invalid name of a consumer",
+                400, "invalid consumer name",
                 "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
         }
         return self["consumer"]

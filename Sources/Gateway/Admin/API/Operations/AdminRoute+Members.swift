@@ -21,7 +21,7 @@ extension AdminRoute {
 
     static func target(_ request: AdminRequest) throws(Refused) -> NodeID? {
         if request.body.isEmpty { return nil }
-        let form = "{\"to\": 2} with the id of a node, or nothing for the best one"
+        let form = "{\"to\": 2} with the id of a node, or an empty body for the most up-to-date voter"
         guard let number = try document(LeadershipMoveDocument.self, in: request, form: form).to else { return nil }
         return try nodeID("\(number)")
     }

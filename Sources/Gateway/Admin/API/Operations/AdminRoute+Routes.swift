@@ -15,11 +15,11 @@ extension AdminRoute {
     /// 1&client=203.0.113.9`.
     static func explainedRequest(_ request: AdminRequest) throws(Refused) -> ExplainedRequest {
         guard let url = request.query["url"] else {
-            throw refused(400, "no address is given", "add url, as in ?url=https://example.org/api")
+            throw refused(400, "parameter url is missing", "add it, as in ?url=https://example.org/api")
         }
         let client = request.query["client"]
         guard let address = IPAddress(client ?? ExplainedRequest.standardClient) else {
-            throw refused(400, "the client is no IP address", "write it as 203.0.113.9 or 2001:db8::9")
+            throw refused(400, "parameter client is not an IP address", "write it like 203.0.113.9 or 2001:db8::9")
         }
         let headers = request.query["headers"]?.split(whereSeparator: \.isNewline).map(String.init) ?? []
         return ExplainedRequest(

@@ -115,7 +115,7 @@ struct FieldMemory {
             while textCapacity < 2 * (held + length) { textCapacity *= 2 }
             target = .allocate(byteCount: textCapacity, alignment: 8)
         }
-        guard let target else { preconditionFailure("the first text gets memory") }
+        guard let target else { preconditionFailure("storage is allocated for the first entry") }
         if held > 0, let text { memmove(target, text + start, held) }
         if let text, text != target { text.deallocate() }
         text = target

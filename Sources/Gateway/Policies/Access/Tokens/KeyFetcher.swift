@@ -87,7 +87,7 @@ package final class KeyFetcher: Sendable {
                     do throws(DecodingFault) {
                         agent.received(try KeyNote(decoding: bytes), from: node, at: now)
                     } catch {
-                        Log.debug("authentication: a note of node \(node) can not be read: \(error)")
+                        Log.debug("authentication: a JWKS message from node \(node) can not be read: \(error)")
                     }
                 case .agree(let keys):
                     for (url, entry) in keys.entries where shelf.take(entry, from: .url(url)) {
@@ -122,14 +122,14 @@ package final class KeyFetcher: Sendable {
             } catch { events.post(.got(source, .failure(TokenKeyFault("\(error)")))) }
         case .url(let text):
             guard let address = WebAddress(text) else {
-                events.post(.got(source, .failure(TokenKeyFault("\(text) is no URL"))))
+                events.post(.got(source, .failure(TokenKeyFault("\(text) is not a URL"))))
                 return
             }
             Self.client.begin(HTTPCall(.get, address, fields: [("Accept", "application/json")])) { [events] answer in
                 let result: Result<[UInt8], TokenKeyFault> =
                     switch answer {
                     case .success(let answer) where answer.status == 200: .success(answer.body)
-                    case .success(let answer): .failure(TokenKeyFault("\(text) answers with \(answer.status)"))
+                    case .success(let answer): .failure(TokenKeyFault("\(text) returned \(answer.status)"))
                     case .failure(let failure): .failure(TokenKeyFault("\(text): \(failure)"))
                     }
                 events.post(.got(source, result))

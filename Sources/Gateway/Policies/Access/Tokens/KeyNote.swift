@@ -52,7 +52,7 @@ package enum KeyNote: Equatable, Sendable {
                 throw .invalid(what: "outcome", offset: reader.offset - 1)
             }
             self = .answer(url: url, keys, outcome)
-        case _: throw .invalid(what: "kind of note", offset: 2)
+        case _: throw .invalid(what: "message kind", offset: 2)
         }
         try reader.finish()
     }

@@ -56,7 +56,7 @@ extension TokenKeys {
             if algorithm == nil, key.algorithm != nil { continue }
             keys.append(try TokenKey(publicKey: key.publicKey, id: key.id, algorithm: algorithm))
         }
-        guard !keys.isEmpty else { throw TokenKeyFault("there is no key for signatures") }
+        guard !keys.isEmpty else { throw TokenKeyFault("there is no key that can verify signatures") }
         self.init(keys)
     }
 }
@@ -71,7 +71,7 @@ extension PublishedKeys: BinaryCodable {
 
 extension PublishedKeys.Key: BinaryCodable {
     package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        id = try reader.readOptionalText("name of a key", limit: PublishedKeys.Limit.nameBytes)
+        id = try reader.readOptionalText("key ID", limit: PublishedKeys.Limit.nameBytes)
         algorithm = try reader.readOptionalText("algorithm", limit: PublishedKeys.Limit.nameBytes)
         publicKey = try reader.readBytes("key", limit: PublishedKeys.Limit.keyBytes)
     }

@@ -27,13 +27,13 @@ package enum TokenObjection: Error, Equatable, Sendable, CustomStringConvertible
 
     package var description: String {
         switch self {
-        case .issuer: "it is of another issuer"
-        case .audience: "it is for another audience"
+        case .issuer: "it is from a different issuer (`iss`)"
+        case .audience: "it is for a different audience (`aud`)"
         case .expired: "it has expired"
         case .notYetValid: "it is not valid yet"
-        case .noEnd: "it has no `exp`"
-        case .claim(let name): "its claim `\(name)` is missing, or has another value"
-        case .noConsumer(let name): "its claim `\(name)` names nobody"
+        case .noEnd: "it has no `exp` claim"
+        case .claim(let name): "its claim `\(name)` is missing or has none of the required values"
+        case .noConsumer(let name): "its claim `\(name)` is missing or is not a valid consumer name"
         }
     }
 }

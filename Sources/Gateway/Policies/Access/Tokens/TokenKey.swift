@@ -61,7 +61,7 @@ package final class TokenKey: @unchecked Sendable {
             return d2i_PUBKEY(nil, &start, bytes.count)
         }
         ERR_clear_error()
-        guard let parsed else { throw TokenKeyFault("a public key is damaged") }
+        guard let parsed else { throw TokenKeyFault("a public key is malformed") }
         let material: Material
         do throws(TokenKeyFault) { material = try Self.material(parsed) } catch {
             EVP_PKEY_free(parsed)
@@ -92,10 +92,10 @@ package final class TokenKey: @unchecked Sendable {
             case "prime256v1": return .curve(key, halfBytes: 32)
             case "secp384r1": return .curve(key, halfBytes: 48)
             case "secp521r1": return .curve(key, halfBytes: 66)
-            case _: throw TokenKeyFault("no algorithm of tokens is for the curve of a key")
+            case _: throw TokenKeyFault("a key uses an unsupported elliptic curve")
             }
         case EVP_PKEY_ED25519, EVP_PKEY_ED448: return .edwards(key)
-        case _: throw TokenKeyFault("no algorithm of tokens is for a key of this kind")
+        case _: throw TokenKeyFault("a key has an unsupported type")
         }
     }
 

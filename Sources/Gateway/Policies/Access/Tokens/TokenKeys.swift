@@ -25,17 +25,17 @@ package struct TokenKeys: Sendable {
             let value: JSON5Value
             do throws(JSON5SyntaxError) { value = try JSON5Parser.parse(text) } catch {
                 // The parser's own message quotes the text, which may be a secret.
-                throw TokenKeyFault("no JWK set: invalid JSON at byte \(error.offset)")
+                throw TokenKeyFault("not a JWK set: invalid JSON at byte \(error.offset)")
             }
             let members: [JSON5Value]
             switch value.member("keys")?.value.content {
             case .array(let elements): members = elements
             case nil where value.member("kty") != nil: members = [value]
-            case _: throw TokenKeyFault("no JWK set: it has no array `keys`")
+            case _: throw TokenKeyFault("not a JWK set: it has no `keys` array")
             }
             for member in members.prefix(Self.most) { add { () throws(TokenKeyFault) in try TokenKey.read(member) } }
         }
-        guard !keys.isEmpty else { throw reason ?? TokenKeyFault("there is no key for signatures") }
+        guard !keys.isEmpty else { throw reason ?? TokenKeyFault("there is no key that can verify signatures") }
         all = keys
     }
 
@@ -102,7 +102,7 @@ extension TokenKey {
             guard let curve = text("crv").flatMap({ curves[$0] }) else { return nil }
             let (x, y) = (try bytes("x"), try bytes("y"))
             guard x.count == curve.bytes, y.count == curve.bytes else {
-                throw TokenKeyFault("a key has a wrong length")
+                throw TokenKeyFault("`x` or `y` of an EC key has the wrong length")
             }
             let type = DER.sequence(DER.name([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01]), DER.name(curve.name))
             return try TokenKey(publicKey: DER.sequence(type, DER.bits([4] + x + y)), id: id, algorithm: algorithm)

@@ -108,8 +108,8 @@ extension Worker where E: ~Copyable {
     mutating func noteSurplus(_ upstream: UnsafeMutablePointer<UpstreamConnection>) {
         guard pool.distrust(upstream, at: now) else { return }
         Log.warning(
-            "proxy: \(upstream.pointee.address) sends more than a response: look at its Content-Length, and at bodies for HEAD, "
-                + "204 and 304. For \(Int(UpstreamPool.distrustTime.seconds) / 60) minutes it gets one request a connection."
+            "proxy: \(upstream.pointee.address) sent excess data; check its Content-Length and bodies for HEAD, "
+                + "204 and 304. Reuse is off for \(Int(UpstreamPool.distrustTime.seconds) / 60) minutes."
         )
     }
 }

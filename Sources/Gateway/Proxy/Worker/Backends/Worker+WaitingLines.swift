@@ -73,7 +73,7 @@ extension Worker where E: ~Copyable {
 
     private func call(_ waiter: WaitingLine.Waiter, _ upstream: UpstreamRuntime) {
         if !peers[waiter.worker].mailbox.post(.serve(waiter, upstream)) {
-            Log.error("proxy: a worker is stuck, its waiting requests are not called")
+            Log.error("proxy: cannot wake a queued request: a worker is stuck and its mailbox is full")
         }
     }
 

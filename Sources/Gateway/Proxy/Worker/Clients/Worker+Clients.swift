@@ -17,7 +17,7 @@ extension Worker where E: ~Copyable {
     ) -> UnsafeMutablePointer<Request> {
         assertInvariant(client.pointee.state == .open && client.pointee.request == .none, "one request at a time")
         guard let place = requests.insert(Request(exchange, of: client.pointee.peer.ip, on: slot)) else {
-            preconditionFailure("every connection has room for a request")
+            preconditionFailure("the request slab must have a slot for every connection")
         }
         let request = requests[place]
         request.pointee.slot = place
@@ -54,7 +54,7 @@ extension Worker where E: ~Copyable {
     /// send FIN and keep reading for a while. Closing with unread input would reset the connection and could destroy
     /// the response in transit (RFC 9112 section 9.6).
     mutating func finishClient(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
-        assertInvariant(client.pointee.request == .none, "the request ends first")
+        assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         withdraw(slot)
         let isDone =
             client.pointee.isStream || client.pointee.session.isRequestRead && !engine.mayHaveInput(slot)
@@ -115,7 +115,7 @@ extension Worker where E: ~Copyable {
 
     mutating func closeClient(_ slot: Slot, _ manner: CloseManner) {
         let client = clients[slot]
-        assertInvariant(client.pointee.request == .none, "the request ends first")
+        assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         withdraw(slot)
         client.pointee.state = .closed
         client.pointee.timer = .none

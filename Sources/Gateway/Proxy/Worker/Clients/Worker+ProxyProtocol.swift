@@ -69,7 +69,7 @@ extension Worker where E: ~Copyable {
         counters.pointee.introductions.refused[fault].pointee.increase()
         guard let others = introductionPace.next(at: now) else { return }
         Log.info(
-            "proxy: a connection of \(peer) was refused, it is to begin with a PROXY header: \(fault.name)\(others)")
+            "proxy: refused a connection from \(peer) without an acceptable PROXY header: \(fault.name)\(others)")
     }
 
     // MARK: - To backends

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A process spawned by this one. It is reaped when `poll` or `wait` first finds that it has terminated.
 package final class ChildProcess: Sendable {
-    package enum End: Equatable, Sendable, CustomStringConvertible {
+    package enum Termination: Equatable, Sendable, CustomStringConvertible {
         case exited(status: Int32)
         case killed(signal: Int32)
         /// The child was reaped elsewhere, so its exit status is lost.
@@ -20,7 +20,7 @@ package final class ChildProcess: Sendable {
     }
 
     package let pid: pid_t
-    private let ending = Mutex<End?>(nil)
+    private let ending = Mutex<Termination?>(nil)
 
     /// Spawns the program at `path` in a new process group. It inherits this process's environment, overridden by
     /// `environment`.
@@ -85,16 +85,16 @@ package final class ChildProcess: Sendable {
     }
 
     /// Returns how the child terminated, or nil if it is still running.
-    package func poll() -> End? { reap(options: WNOHANG) }
+    package func poll() -> Termination? { reap(options: WNOHANG) }
 
-    package func wait() -> End {
+    package func wait() -> Termination {
         var information = siginfo_t()
         // Wait without reaping (WNOWAIT), so that the lock stays free for `signal` meanwhile.
         _ = retryingOnInterrupt { waitid(P_PID, id_t(pid), &information, WEXITED | WNOWAIT) }
         return reap(options: 0)!
     }
 
-    private func reap(options: Int32) -> End? {
+    private func reap(options: Int32) -> Termination? {
         ending.withLock { ending in
             if let ending { return ending }
             var status: Int32 = 0

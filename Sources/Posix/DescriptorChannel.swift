@@ -8,7 +8,7 @@ package final class DescriptorChannel: Sendable {
     /// The maximum number of descriptors that one datagram can pass.
     package static let descriptors = Int(CLINUX_PASSED)
 
-    package enum Arrival: Sendable {
+    package enum ReceiveResult: Sendable {
         /// A datagram and the descriptors passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
         case nothing
@@ -44,7 +44,7 @@ package final class DescriptorChannel: Sendable {
         }
     }
 
-    package func receive(until deadline: Instant) -> Arrival {
+    package func receive(until deadline: Instant) -> ReceiveResult {
         guard wait(for: POLLIN, until: deadline) else { return .nothing }
         var bytes = [UInt8](repeating: 0, count: Self.bytes)
         var descriptors = [Int32](repeating: -1, count: Self.descriptors)

@@ -4,13 +4,13 @@ import Synchronization
 /// A bounded multi-producer, single-consumer queue. Any thread may post. The owning thread calls `wait` or polls
 /// `descriptor`, and then drains the messages.
 package final class Mailbox<Message: Sendable>: Sendable {
-    private struct Waiting {
+    private struct Queue {
         var messages: [Message] = []
         /// Whether the owning thread has been, or is about to be, woken for the queued messages.
         var isSignalled = false
     }
 
-    private let waiting = Mutex(Waiting())
+    private let waiting = Mutex(Queue())
     private let wake: WakeEvent
     private let capacity: Int
 
@@ -67,7 +67,7 @@ package final class Mailbox<Message: Sendable>: Sendable {
         wake.clear()
         return waiting.withLock { waiting in
             let all = waiting.messages
-            waiting = Waiting()
+            waiting = Queue()
             return all
         }
     }

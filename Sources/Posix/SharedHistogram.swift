@@ -6,24 +6,24 @@ package final class SharedHistogram: @unchecked Sendable {
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
     package init() {
-        cells = .allocate(capacity: HistogramCells.count)
-        for index in 0..<HistogramCells.count { (cells + index).initialize(to: Atomic(0)) }
+        cells = .allocate(capacity: HistogramCounters.count)
+        for index in 0..<HistogramCounters.count { (cells + index).initialize(to: Atomic(0)) }
     }
 
     deinit {
-        cells.deinitialize(count: HistogramCells.count)
+        cells.deinitialize(count: HistogramCounters.count)
         cells.deallocate()
     }
 
     /// Records a sample. Only one thread may call this at a time.
-    package func record(_ duration: Nanoseconds) { HistogramCells(cells).record(duration) }
+    package func record(_ duration: Nanoseconds) { HistogramCounters(cells).record(duration) }
 
-    package var snapshot: LatencyHistogram { HistogramCells(cells).snapshot }
+    package var snapshot: LatencyHistogram { HistogramCounters(cells).snapshot }
 }
 
 /// A view of the counters of a single-writer histogram in memory that the caller owns. The sum in nanoseconds comes
 /// first, followed by the buckets.
-package struct HistogramCells {
+package struct HistogramCounters {
     package static let count = 1 + LatencyBuckets.count
     private let cells: UnsafeMutablePointer<Atomic<UInt64>>
 

@@ -2,7 +2,7 @@ import CLinux
 import Glibc
 
 package final class Thread: @unchecked Sendable {
-    private final class Start {
+    private final class StartContext {
         let name: String
         let body: @Sendable () -> Void
         init(name: String, body: @escaping @Sendable () -> Void) {
@@ -19,7 +19,7 @@ package final class Thread: @unchecked Sendable {
         pthread_attr_init(&attributes)
         defer { pthread_attr_destroy(&attributes) }
         pthread_attr_setstacksize(&attributes, stackBytes)
-        let start = Unmanaged.passRetained(Start(name: name, body: body))
+        let start = Unmanaged.passRetained(StartContext(name: name, body: body))
         var created = pthread_t()
         let code = pthread_create(&created, &attributes, Thread.main, start.toOpaque())
         guard code == 0 else {
@@ -35,7 +35,7 @@ package final class Thread: @unchecked Sendable {
     package func join() { pthread_join(handle, nil) }
 
     private static let main: @convention(c) (UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? = { argument in
-        let start = Unmanaged<Start>.fromOpaque(argument!).takeRetainedValue()
+        let start = Unmanaged<StartContext>.fromOpaque(argument!).takeRetainedValue()
         clinux_name_thread(start.name)
         start.body()
         return nil

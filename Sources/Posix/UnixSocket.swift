@@ -8,7 +8,7 @@ package enum UnixSocket {
     package static let longestPath = 107
 
     /// The mode and ownership of a socket file. Connecting requires write permission on the file.
-    package struct Rights: Sendable {
+    package struct Permissions: Sendable {
         package var mode: UInt32
         /// The user ID that should own the socket file, or nil to leave the owner unchanged.
         package var owner: UInt32?
@@ -24,7 +24,7 @@ package enum UnixSocket {
     /// Creates the socket file and applies `permissions` before any client can connect. A stale socket left by a dead
     /// process is replaced. A socket that is still listening, or a file of another type, causes an error.
     package static func listen(
-        on path: String, rights: Rights, backlog: Int32 = 4096
+        on path: String, rights: Permissions, backlog: Int32 = 4096
     ) throws(SystemError) -> FileDescriptor {
         let socket = try open()
         if !bind(socket.raw, to: path) {

@@ -43,27 +43,27 @@ package final class Certificate {
         return timegm(&time)
     }
 
-    package var text: [UInt8] { MemoryBuffer.bytes { PEM_write_bio_X509($0, raw) } }
+    package var text: [UInt8] { MemoryBIO.bytes { PEM_write_bio_X509($0, raw) } }
 
     /// Parses the certificates of a PEM file in order, up to the first one that is malformed. Throws if there is no
     /// valid certificate at the start.
-    package static func readAll(_ text: [UInt8]) throws(TLSFailure) -> [Certificate] {
+    package static func readAll(_ text: [UInt8]) throws(TLSError) -> [Certificate] {
         let (all, flaw) = scan(text)
         if !all.isEmpty { return all }
-        throw FileMistake.failure(in: text, wanted: .certificate) ?? flaw ?? TLSFailure("not a PEM certificate")
+        throw PEMDiagnostics.failure(in: text, wanted: .certificate) ?? flaw ?? TLSError("not a PEM certificate")
     }
 
     /// Returns the error at which `readAll` stops early, or nil if every certificate in the PEM text can be parsed.
-    package static func flaw(in text: [UInt8]) -> TLSFailure? { scan(text).flaw }
+    package static func flaw(in text: [UInt8]) -> TLSError? { scan(text).flaw }
 
-    private static func scan(_ text: [UInt8]) -> (certificates: [Certificate], flaw: TLSFailure?) {
+    private static func scan(_ text: [UInt8]) -> (certificates: [Certificate], flaw: TLSError?) {
         var all: [Certificate] = []
         ERR_clear_error()
-        MemoryBuffer.reading(text) { bio in
+        MemoryBIO.reading(text) { bio in
             while let raw = PEM_read_bio_X509(bio, nil, nil, nil) { all.append(Certificate(owning: raw)) }
         }
         let isWhole = gw_is_end_of_pem(ERR_peek_last_error()) == 1
-        let flaw = TLSFailure.noted("cannot read certificate \(all.count + 1) in the file")
+        let flaw = TLSError.noted("cannot read certificate \(all.count + 1) in the file")
         return (all, isWhole ? nil : flaw)
     }
 }
@@ -76,26 +76,26 @@ package final class PrivateKey {
     deinit { EVP_PKEY_free(raw) }
 
     /// Generates a new key on the curve P-256.
-    package static func make() throws(TLSFailure) -> PrivateKey {
+    package static func make() throws(TLSError) -> PrivateKey {
         guard let raw = gw_new_key() else { throw .noted("cannot create a key") }
         return PrivateKey(owning: raw)
     }
 
     /// The private key in PEM, without a passphrase.
-    package var text: [UInt8] { MemoryBuffer.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
+    package var text: [UInt8] { MemoryBIO.bytes { PEM_write_bio_PrivateKey($0, raw, nil, nil, 0, nil, nil) } }
 
-    package static func read(_ text: [UInt8]) throws(TLSFailure) -> PrivateKey {
+    package static func read(_ text: [UInt8]) throws(TLSError) -> PrivateKey {
         // The callback refuses to supply a passphrase. Without it, OpenSSL would prompt for one on the terminal.
-        let raw = MemoryBuffer.reading(text) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
+        let raw = MemoryBIO.reading(text) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in -1 }, nil) }
         guard let raw else {
-            let noted = TLSFailure.noted("not a PEM private key")
-            throw FileMistake.failure(in: text, wanted: .key) ?? noted
+            let noted = TLSError.noted("not a PEM private key")
+            throw PEMDiagnostics.failure(in: text, wanted: .key) ?? noted
         }
         return PrivateKey(owning: raw)
     }
 }
 
-private enum MemoryBuffer {
+private enum MemoryBIO {
     static func bytes(_ write: (OpaquePointer) -> Int32) -> [UInt8] {
         let bio = BIO_new(BIO_s_mem())!
         defer { BIO_free(bio) }

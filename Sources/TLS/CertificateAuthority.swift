@@ -9,12 +9,12 @@ package struct CertificateAuthority {
     private static let leewaySeconds = 3600
     private static let daySeconds = 86_400
 
-    package init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSFailure) {
+    package init(_ certificate: Certificate, _ key: PrivateKey) throws(TLSError) {
         guard X509_check_private_key(certificate.raw, key.raw) == 1 else {
             throw .noted("the CA's key does not match its certificate")
         }
         guard X509_check_ca(certificate.raw) == 1 else {
-            throw TLSFailure("not a CA certificate")
+            throw TLSError("not a CA certificate")
         }
         self.certificate = certificate
         self.key = key
@@ -23,9 +23,9 @@ package struct CertificateAuthority {
     /// Generates a new self-signed CA. `name` may contain only letters, digits, spaces and `-_.`.
     package static func make(
         name: String, days: Int
-    ) throws(TLSFailure) -> (authority: CertificateAuthority, key: PrivateKey) {
+    ) throws(TLSError) -> (authority: CertificateAuthority, key: PrivateKey) {
         let key = try PrivateKey.make()
-        let draft = try Draft(subject: name, publicKey: key, start: 0, days: days)
+        let draft = try CertificateBuilder(subject: name, publicKey: key, start: 0, days: days)
         try draft.extend(
             issuer: draft.certificate,
             [
@@ -40,8 +40,8 @@ package struct CertificateAuthority {
     /// Issues a certificate and a new key for a node. `hosts` are the DNS names or IP addresses at which the node is
     /// reached. The certificate becomes valid in `start` days and lasts for `days`.
     package func issue(
-        for node: NodeName, hosts: [String], days: Int, startingInDays start: Int = 0
-    ) throws(TLSFailure) -> (certificate: Certificate, key: PrivateKey) {
+        for node: CertificateNodeName, hosts: [String], days: Int, startingInDays start: Int = 0
+    ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         try issue(
             for: .node(node), more: hosts.map { Self.isAddress($0) ? "IP:\($0)" : "DNS:\($0)" },
             usage: "serverAuth,clientAuth", days: days, start: start)
@@ -50,15 +50,15 @@ package struct CertificateAuthority {
     /// Issues a client certificate and a new key with which an operator authenticates to the admin API.
     package func issue(
         forOperator name: String, of cluster: String, days: Int
-    ) throws(TLSFailure) -> (certificate: Certificate, key: PrivateKey) {
+    ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         try issue(for: .operatorNamed(name, cluster: cluster), more: [], usage: "clientAuth", days: days, start: 0)
     }
 
     private func issue(
-        for member: MemberName, more names: [String], usage: String, days: Int, start: Int
-    ) throws(TLSFailure) -> (certificate: Certificate, key: PrivateKey) {
+        for member: ClusterIdentity, more names: [String], usage: String, days: Int, start: Int
+    ) throws(TLSError) -> (certificate: Certificate, key: PrivateKey) {
         let memberKey = try PrivateKey.make()
-        let draft = try Draft(
+        let draft = try CertificateBuilder(
             subject: "\(member.cluster) \(member)", publicKey: memberKey, start: start, days: days)
         let names = ["URI:\(member.uri)"] + names
         try draft.extend(
@@ -80,10 +80,10 @@ package struct CertificateAuthority {
     }
 
     /// Builds an X.509 certificate: create it, add extensions, then sign it.
-    struct Draft {
+    struct CertificateBuilder {
         let certificate: Certificate
 
-        init(subject: String, publicKey: PrivateKey, start: Int, days: Int) throws(TLSFailure) {
+        init(subject: String, publicKey: PrivateKey, start: Int, days: Int) throws(TLSError) {
             guard let raw = X509_new() else { throw .noted("cannot create a certificate") }
             certificate = Certificate(owning: raw)
             let serial = BN_new()
@@ -100,7 +100,7 @@ package struct CertificateAuthority {
         }
 
         /// Adds X.509v3 extensions, whose values use OpenSSL's x509v3_config syntax.
-        func extend(issuer: Certificate, _ extensions: [(identifier: Int32, value: String)]) throws(TLSFailure) {
+        func extend(issuer: Certificate, _ extensions: [(identifier: Int32, value: String)]) throws(TLSError) {
             var context = X509V3_CTX()
             X509V3_set_ctx(&context, issuer.raw, certificate.raw, nil, nil, 0)
             for (identifier, value) in extensions {
@@ -112,7 +112,7 @@ package struct CertificateAuthority {
             }
         }
 
-        func sign(issuer: Certificate, _ key: PrivateKey) throws(TLSFailure) {
+        func sign(issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
             guard X509_set_issuer_name(certificate.raw, X509_get_subject_name(issuer.raw)) == 1,
                 X509_sign(certificate.raw, key.raw, EVP_sha256()) > 0
             else { throw .noted("cannot sign the certificate") }

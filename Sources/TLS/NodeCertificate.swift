@@ -4,10 +4,10 @@ import Posix
 /// The certificate with which a node authenticates to its peers. The files are reloaded when they change, so renewal
 /// needs no restart. If the new files are unusable, the previous certificate stays in use.
 package final class NodeCertificate {
-    package let name: NodeName
+    package let name: CertificateNodeName
     private let files: NodeCertificateFiles
     private var fingerprints: [FileFingerprint]
-    private var current: TLSContext
+    private var current: ClusterTLSContext
     private var refreshesAt: Instant
     private var remindsAt: Instant
     /// The time at which the certificate expires, in seconds since the Unix epoch.
@@ -17,7 +17,7 @@ package final class NodeCertificate {
     private static let daySeconds = 86_400
 
     /// Loads the files and checks that the certificate was issued for the node `name`.
-    package init(_ files: NodeCertificateFiles, name: NodeName, at now: Instant) throws(TLSFailure) {
+    package init(_ files: NodeCertificateFiles, name: CertificateNodeName, at now: Instant) throws(TLSError) {
         self.name = name
         self.files = files
         fingerprints = Self.fingerprints(of: files)
@@ -35,13 +35,13 @@ package final class NodeCertificate {
 
     /// Returns the TLS context for new connections, after reloading the files if they changed. Checks the files at most
     /// once a second.
-    package func context(at now: Instant) -> TLSContext {
+    package func context(at now: Instant) -> ClusterTLSContext {
         guard now >= refreshesAt else { return current }
         refreshesAt = now + Self.refreshPause
         let found = Self.fingerprints(of: files)
         guard found != fingerprints else { return current }
         fingerprints = found
-        do throws(TLSFailure) {
+        do throws(TLSError) {
             (current, expirySeconds) = try Self.load(files, name)
             Log.info(
                 "tls: loaded a new certificate: \(files.certificate)",
@@ -59,19 +59,19 @@ package final class NodeCertificate {
     }
 
     private static func load(
-        _ files: NodeCertificateFiles, _ name: NodeName
-    ) throws(TLSFailure) -> (TLSContext, expirySeconds: Int) {
+        _ files: NodeCertificateFiles, _ name: CertificateNodeName
+    ) throws(TLSError) -> (ClusterTLSContext, expirySeconds: Int) {
         let authorities = try PEMFile.certificates(files.authority)
         let chain = try PEMFile.certificates(files.certificate)
         let key = try PEMFile.key(files.key)
         let own = chain[0]
         guard own.uris.contains(name.uri) else {
             let found = own.uris.isEmpty ? "no node" : own.uris.joined(separator: ", ")
-            throw TLSFailure("\(files.certificate): it is for \(found); this is \(name), which needs \(name.uri)")
+            throw TLSError("\(files.certificate): it is for \(found); this is \(name), which needs \(name.uri)")
         }
-        do throws(TLSFailure) {
-            return (try TLSContext(chain: chain, key: key, authorities: authorities), own.expirySeconds)
-        } catch { throw TLSFailure("\(files.certificate), \(files.key): \(error)") }
+        do throws(TLSError) {
+            return (try ClusterTLSContext(chain: chain, key: key, authorities: authorities), own.expirySeconds)
+        } catch { throw TLSError("\(files.certificate), \(files.key): \(error)") }
     }
 
     private static func fingerprints(of files: NodeCertificateFiles) -> [FileFingerprint] {

@@ -5,15 +5,15 @@ import Posix
 package enum PEMFile {
     private static let limit = 1 << 20
 
-    package static func certificates(_ path: String, allowsPipes: Bool = false) throws(TLSFailure) -> [Certificate] {
-        try reading(path, allowsPipes: allowsPipes) { text throws(TLSFailure) in try Certificate.readAll(text) }
+    package static func certificates(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> [Certificate] {
+        try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in try Certificate.readAll(text) }
     }
 
     /// Returns the error that keeps some certificates in the file from being loaded, or nil if all of them can be
     /// parsed.
-    package static func flaw(in path: String) -> TLSFailure? {
-        do throws(TLSFailure) {
-            try reading(path) { text throws(TLSFailure) in
+    package static func flaw(in path: String) -> TLSError? {
+        do throws(TLSError) {
+            try reading(path) { text throws(TLSError) in
                 _ = try Certificate.readAll(text)
                 if let flaw = Certificate.flaw(in: text) { throw flaw }
             }
@@ -21,31 +21,31 @@ package enum PEMFile {
         } catch { return error }
     }
 
-    package static func key(_ path: String, allowsPipes: Bool = false) throws(TLSFailure) -> PrivateKey {
-        try reading(path, allowsPipes: allowsPipes) { text throws(TLSFailure) in
+    package static func key(_ path: String, allowsPipes: Bool = false) throws(TLSError) -> PrivateKey {
+        try reading(path, allowsPipes: allowsPipes) { text throws(TLSError) in
             try checkSecrecy(path)
             return try PrivateKey.read(text)
         }
     }
 
     private static func reading<Value>(
-        _ path: String, allowsPipes: Bool = false, _ body: ([UInt8]) throws(TLSFailure) -> Value
-    ) throws(TLSFailure) -> Value {
+        _ path: String, allowsPipes: Bool = false, _ body: ([UInt8]) throws(TLSError) -> Value
+    ) throws(TLSError) -> Value {
         let text: [UInt8]
         do throws(SystemError) { text = try readFile(path, limit: limit, allowsPipes: allowsPipes) } catch {
-            throw TLSFailure("\(error); \(error.cure)")
+            throw TLSError("\(error); \(error.cure)")
         }
         // Some editors prepend a UTF-8 byte order mark, which would make OpenSSL skip the first certificate.
         let mark: [UInt8] = [0xef, 0xbb, 0xbf]
         let plain = text.starts(with: mark) ? Array(text.dropFirst(mark.count)) : text
-        do throws(TLSFailure) { return try body(plain) } catch { throw TLSFailure("\(path): \(error)") }
+        do throws(TLSError) { return try body(plain) } catch { throw TLSError("\(path): \(error)") }
     }
 
     /// Rejects a world-readable private key, because such a key cannot prove anyone's identity.
-    private static func checkSecrecy(_ path: String) throws(TLSFailure) {
+    private static func checkSecrecy(_ path: String) throws(TLSError) {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & 0o007 == 0 else {
-            throw TLSFailure("every user of this machine can read this key; create a new one with mode 600")
+            throw TLSError("every user of this machine can read this key; create a new one with mode 600")
         }
     }
 }

@@ -15,7 +15,7 @@ extension PrivateKey {
     }
 
     /// Signs with ES256 (RFC 7518, section 3.4) and returns R followed by S, 32 bytes each.
-    package func signature(of bytes: [UInt8]) throws(TLSFailure) -> [UInt8] {
+    package func signature(of bytes: [UInt8]) throws(TLSError) -> [UInt8] {
         guard let context = EVP_MD_CTX_new() else { throw .noted("cannot sign") }
         defer { EVP_MD_CTX_free(context) }
         var count = Int(EVP_PKEY_get_size(raw))
@@ -39,7 +39,7 @@ extension PrivateKey {
     }
 
     /// Returns a DER-encoded certificate signing request (RFC 2986) for a single DNS name.
-    package func certificateRequest(for name: String) throws(TLSFailure) -> [UInt8] {
+    package func certificateRequest(for name: String) throws(TLSError) -> [UInt8] {
         let failure = "cannot create a certificate request"
         guard let request = X509_REQ_new(), let extensions = OPENSSL_sk_new_null() else { throw .noted(failure) }
         defer {

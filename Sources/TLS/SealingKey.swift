@@ -27,7 +27,7 @@ package struct SealingKey: Equatable, Sendable {
     ///
     /// - Parameter purpose: Authenticated as associated data. Decryption requires the same value, so one secret cannot
     ///   be substituted for another.
-    package func seal(_ secret: [UInt8], for purpose: String) throws(TLSFailure) -> SealedSecret {
+    package func seal(_ secret: [UInt8], for purpose: String) throws(TLSError) -> SealedSecret {
         let nonce = Self.randomBytes(Self.nonceBytes)
         var tag = [UInt8](repeating: 0, count: Self.tagBytes)
         guard let text = crypt(secret, nonce, purpose, tag: &tag, encrypts: true) else {

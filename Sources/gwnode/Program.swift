@@ -10,15 +10,15 @@ package enum Program {
     /// - Parameter arguments: The command-line arguments, without the program name.
     /// - Returns: The exit code of the process.
     package static func main(_ arguments: [String]) -> Int32 {
-        Inheritance.shed()
-        SystemAuthorities.find()
+        InheritedProcessState.shed()
+        SystemTrustStore.find()
         // The gateway starts its guard process with this internal command.
         if arguments.count == 2, arguments[0] == GuardProcess.command {
             return GuardProcess.run(interface: arguments[1], version: gwnodeVersion)
         }
         // During an upgrade, the old process starts the new process with this internal command.
         if arguments.count == 2, arguments[0] == NewProcess.command {
-            return Run.takeOver(configPath: arguments[1]).rawValue
+            return RunCommand.takeOver(configPath: arguments[1]).rawValue
         }
         return run(arguments).rawValue
     }
@@ -33,7 +33,7 @@ package enum Program {
     }
 
     private static func carryOut(_ invocation: Invocation) -> ExitCode {
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             switch invocation {
             case .help(let command):
                 Terminal.write(command.map(HelpText.explanation) ?? HelpText.overview)
@@ -57,11 +57,11 @@ package enum Program {
                 Terminal.write(shell.script)
                 return .success
             case .run(let configPath):
-                return try Run.start(configPath: configPath)
+                return try RunCommand.start(configPath: configPath)
             case .proxy(let listen, let targets, let directory, let prints):
                 return try ProxyCommand.run(listen: listen, to: targets, directory: directory, prints: prints)
             case .demo(let directory, let basePort):
-                return try Demo.start(directory: directory, basePort: basePort)
+                return try DemoCommand.start(directory: directory, basePort: basePort)
             case .demoBackend(let listen, let name):
                 return try SampleBackend.serve(on: listen, name: name)
             case .validate(let files):
@@ -174,16 +174,16 @@ package enum Program {
         }
     }
 
-    private static func client(_ access: AdminAccess) throws(CommandFailure) -> ClusterClient {
+    private static func client(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
         try access.client(environment)
     }
 
-    private static func ownClient(_ access: AdminAccess) throws(CommandFailure) -> ClusterClient {
+    private static func ownClient(_ access: AdminClientOptions) throws(CommandError) -> ClusterClient {
         try access.client(environment, ofOneNode: true)
     }
 
-    private static var environment: AdminAccess.Environment {
-        AdminAccess.Environment(
+    private static var environment: AdminClientOptions.Environment {
+        AdminClientOptions.Environment(
             addresses: environmentVariable("GWNODE_ADMIN"), tokenPath: environmentVariable("GWNODE_TOKEN_FILE"))
     }
 }

@@ -57,7 +57,7 @@ extension ClusterTests {
 
         /// Writes enough data to make every node save a snapshot.
         private func forceSnapshots(in cluster: TestCluster) throws {
-            let value = String(repeating: "x", count: KeySpace.Limit.valueBytes)
+            let value = String(repeating: "x", count: KeyValueStore.Limit.valueBytes)
             let leader = try cluster.leader()
             for _ in 0...Int(SnapshotPolicy().commandBytes) / value.utf8.count {
                 _ = try send(.init(method: "PUT", path: "/v1/keys/filler", body: value), to: leader, of: cluster)

@@ -10,7 +10,7 @@ extension ClusterTests {
     /// Tests a node after a renewal has left an unusable certificate file.
     @Suite struct BadCertificateTests {
         /// A node that serves two HTTPS sites, each with its own certificate.
-        private final class Shops {
+        private final class TwoSiteFixture {
             let cluster: TestCluster
             let port: UInt16
 
@@ -29,7 +29,7 @@ extension ClusterTests {
             func certify(_ shop: String) throws {
                 let authority = try CertificateAuthority.make(name: "authority", days: 60).authority
                 let (certificate, key) = try authority.issue(
-                    for: NodeName(cluster: "shops", node: 1), hosts: ["\(shop).test"], days: 60)
+                    for: CertificateNodeName(cluster: "shops", node: 1), hosts: ["\(shop).test"], days: 60)
                 try replaceFile("\(cluster.directory)/\(shop).key", with: key.text)
                 try replaceFile(file(shop), with: certificate.text)
             }
@@ -72,7 +72,7 @@ extension ClusterTests {
         }
 
         @Test func othersAreRenewedAndServedAfterARestart() throws {
-            let shops = try Shops()
+            let shops = try TwoSiteFixture()
             let (good, bad) = (try #require(shops.serial("good")), try #require(shops.serial("bad")))
             try shops.spoil("bad")
             try shops.certify("good")
@@ -106,7 +106,7 @@ extension ClusterTests {
         }
 
         @Test func upgradeThatWouldLoseACertificateChangesNothing() throws {
-            let shops = try Shops()
+            let shops = try TwoSiteFixture()
             let bad = try #require(shops.serial("bad"))
             try shops.spoil("bad")
             #expect(eventually { shops.problem } != nil)

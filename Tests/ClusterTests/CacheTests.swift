@@ -55,7 +55,7 @@ private final class PageBackend: Sendable {
 }
 
 /// A client that sends and receives in separate steps, so that many requests can be in flight at once.
-private final class Asker {
+private final class PageClient {
     private var client: BlockingClient
 
     init(_ address: SocketAddress) throws { client = try BlockingClient(address, timeoutMilliseconds: 30_000) }
@@ -85,7 +85,7 @@ extension ClusterTests {
             for node in nodes {
                 for path in paths {
                     let isCached = eventually { () -> Bool? in
-                        guard let asker = try? Asker(node.proxy), (try? asker.ask(path)) != nil else { return nil }
+                        guard let asker = try? PageClient(node.proxy), (try? asker.ask(path)) != nil else { return nil }
                         return (try? asker.answer())?.fields["cache-status"] == nil ? nil : true
                     }
                     try #require(isCached == true)
@@ -95,8 +95,8 @@ extension ClusterTests {
             _ = eventually { Instant.now() > end ? true : nil }
         }
 
-        private func ask(_ paths: [String], at nodes: [TestCluster.Node]) throws -> [Asker] {
-            let askers = try (0..<Self.clients).map { try Asker(nodes[$0 % nodes.count].proxy) }
+        private func ask(_ paths: [String], at nodes: [TestCluster.Node]) throws -> [PageClient] {
+            let askers = try (0..<Self.clients).map { try PageClient(nodes[$0 % nodes.count].proxy) }
             for (index, asker) in askers.enumerated() { try asker.ask(paths[index / nodes.count % paths.count]) }
             return askers
         }
@@ -126,7 +126,7 @@ extension ClusterTests {
                 try expire([path], at: cluster.nodes)
                 let before = backend.requests(for: path)
                 backend.hold(true)
-                var askers = try cluster.nodes.map { try Asker($0.proxy) }
+                var askers = try cluster.nodes.map { try PageClient($0.proxy) }
                 for asker in askers { try asker.ask(path) }
                 let patience = Instant.now() + .milliseconds(200)
                 _ = eventually { Instant.now() > patience && backend.requests(for: path) > before ? true : nil }

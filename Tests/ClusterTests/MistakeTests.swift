@@ -7,7 +7,7 @@ import Waiting
 
 /// An operator's mistake, with the exit code and error message that gwnode must produce for it.
 private struct Mistake: Sendable, CustomStringConvertible {
-    enum Place: Sendable {
+    enum Scenario: Sendable {
         /// The command runs against a healthy node.
         case healthy
         /// The command runs against a node that has no quorum.
@@ -23,9 +23,9 @@ private struct Mistake: Sendable, CustomStringConvertible {
     var exits: Int32
     /// The strings that the single line of output must contain.
     var says: [String]
-    var place = Place.healthy
+    var place = Scenario.healthy
 
-    init(_ what: String, _ command: String, exits: Int32, _ says: String..., at place: Place = .healthy) {
+    init(_ what: String, _ command: String, exits: Int32, _ says: String..., at place: Scenario = .healthy) {
         description = what
         self.command = command
         self.exits = exits

@@ -8,7 +8,7 @@ import Waiting
 extension ClusterTests {
     /// Tests `gwnode proxy` as a first-time user would run it.
     @Suite struct ProxyTests {
-        private final class Trial {
+        private final class ProxyFixture {
             let directory: String
             let listen: SocketAddress
             let backends: [SocketAddress]
@@ -52,7 +52,7 @@ extension ClusterTests {
         }
 
         @Test func serversTakeTurnsAndNothingStays() throws {
-            let trial = try Trial(backends: 2)
+            let trial = try ProxyFixture(backends: 2)
             for index in 0...1 { try trial.startBackend(index) }
             let proxy = try trial.start(
                 [
@@ -72,7 +72,7 @@ extension ClusterTests {
         }
 
         @Test func aServerMayComeLater() throws {
-            let trial = try Trial(backends: 1)
+            let trial = try ProxyFixture(backends: 1)
             _ = try trial.start(["proxy", "--listen", "\(trial.listen)", "--to", "\(trial.backends[0])"])
             let isTold = eventually { trial.output.contains("\(trial.backends[0]) is not reachable yet") ? true : nil }
             try #require(isTold == true, "\(trial.output)")
@@ -82,7 +82,7 @@ extension ClusterTests {
         }
 
         @Test func aTakenPortIsNamed() throws {
-            let trial = try Trial(backends: 1)
+            let trial = try ProxyFixture(backends: 1)
             try trial.startBackend(0)
             let proxy = try trial.start(["proxy", "--listen", "\(trial.backends[0])", "--to", "3000"])
             #expect(proxy.wait() == .exited(status: 1))
@@ -91,7 +91,7 @@ extension ClusterTests {
         }
 
         @Test func keptFilesGoOn() throws {
-            let trial = try Trial(backends: 1)
+            let trial = try ProxyFixture(backends: 1)
             try trial.startBackend(0)
             let folder = "\(trial.directory)/kept"
             let arguments = [

@@ -5,7 +5,7 @@ import Testing
 import Waiting
 
 /// A client that sends requests in a loop and counts how many the rate limit admits and refuses.
-private final class LimitProbe: Sendable {
+private final class RateLimitProbe: Sendable {
     struct Counts {
         var admitted = 0
         var refused = 0
@@ -77,9 +77,9 @@ extension ClusterTests {
         }
 
         /// Starts two probes on the virtual address and one on each node's own address.
-        private func probes(_ cluster: TestCluster) throws -> [LimitProbe] {
-            try [cluster.virtualAddress, cluster.virtualAddress].map(LimitProbe.init)
-                + cluster.nodes.map { try LimitProbe($0.proxy) }
+        private func probes(_ cluster: TestCluster) throws -> [RateLimitProbe] {
+            try [cluster.virtualAddress, cluster.virtualAddress].map(RateLimitProbe.init)
+                + cluster.nodes.map { try RateLimitProbe($0.proxy) }
         }
 
         /// Runs `event` under load, and compares the number of admitted requests with the limit.

@@ -9,8 +9,8 @@ extension ClusterTests {
         private static let clients = 4
         private static let requestsPerClient = 100
 
-        @Test(arguments: [ScriptedBackend.Illness.slow, .resetting, .garbage, .notAccepting])
-        func aSickBackendCostsNoRequestAndMeetsFew(illness: ScriptedBackend.Illness) throws {
+        @Test(arguments: [ScriptedBackend.FailureMode.slow, .resetting, .garbage, .notAccepting])
+        func aSickBackendCostsNoRequestAndMeetsFew(illness: ScriptedBackend.FailureMode) throws {
             let cluster = try TestCluster(nodes: 1, backends: 2)
             let sick = try ScriptedBackend(illness)
             defer { sick.stop() }
@@ -71,10 +71,10 @@ extension TestCluster {
     /// each request.
     fileprivate func load(clients: Int, requests: Int) throws -> [String] {
         let address = nodes[0].proxy
-        let answers = Answers()
+        let answers = ResultCollector()
         let threads = try (0..<clients).map { _ in
             try Thread(name: "client") {
-                for _ in 0..<requests { answers.add(Answers.ask(address)) }
+                for _ in 0..<requests { answers.add(ResultCollector.ask(address)) }
             }
         }
         for thread in threads { thread.join() }
@@ -92,7 +92,7 @@ extension TestCluster {
     }
 }
 
-private final class Answers: Sendable {
+private final class ResultCollector: Sendable {
     private let list = Mutex<[String]>([])
 
     var all: [String] { list.withLock { $0 } }
@@ -100,7 +100,7 @@ private final class Answers: Sendable {
     func add(_ answer: String) { list.withLock { $0.append(answer) } }
 
     static func ask(_ address: SocketAddress) -> String {
-        do throws(BlockingClient.Failure) {
+        do throws(BlockingClient.RequestError) {
             let response = try BlockingClient.get(address)
             return response.status == 200 ? response.fields["x-backend"] ?? "late" : "status \(response.status)"
         } catch {

@@ -52,7 +52,7 @@ extension ClusterTests {
             var storage = try cluster.storage(of: node, into: &recovered)
             let last = try #require(recovered.entries.last)
             let entries = zip(UInt64(1)..., commands).map { number, command in
-                Entry(
+                LogEntry(
                     term: last.term, index: LogIndex(last.index.number + number),
                     payload: .command(ProposalID(node: NodeID(1), boot: 1, sequence: number), command))
             }

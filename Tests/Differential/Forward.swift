@@ -52,7 +52,7 @@ enum Forward {
         case .invalid(let fault): return "refused \(fault)"
         case .complete(let head):
             let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-            let settings = ReplySettings(
+            let settings = ResponseWriteSettings(
                 framing: framing, announcesClose: false, clientVersion: .http11,
                 date: HTTPDate(WallTime(millisecondsSince1970: 0)))
             let written = Bytes.written { output in
@@ -68,7 +68,7 @@ enum Forward {
     ) -> String {
         let input = UnsafeMutableRawBufferPointer(rebasing: bytes.buffer[start...])
         var decoder = BodyDecoder(framing)
-        do throws(HTTPFault) {
+        do throws(HTTPError) {
             let progress = try decoder.decode(input)
             let data = Array(input[progress.data])
             let isComplete = progress.isComplete || framing == .untilClose

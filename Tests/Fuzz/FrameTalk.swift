@@ -5,31 +5,31 @@ struct FrameTalk: ~Copyable {
     /// The stream store is shared by all inputs, as it is by all connections of a worker. Allocating one per input
     /// would dominate the run time.
     nonisolated(unsafe) private static let common = {
-        let store = UnsafeMutablePointer<StreamStore>.allocate(capacity: 1)
-        store.initialize(to: StreamStore(capacity: 1, memory: MemoryLimits()))
+        let store = UnsafeMutablePointer<HTTP2StreamStore>.allocate(capacity: 1)
+        store.initialize(to: HTTP2StreamStore(capacity: 1, memory: MemoryLimits()))
         return store
     }()
 
     let store = common
-    let carrier: UnsafeMutablePointer<Carrier>
-    private var decoder = FieldDecoder()
+    let carrier: UnsafeMutablePointer<HTTP2Connection>
+    private var decoder = HPACKDecoder()
     private var block: [UInt8] = []
 
     init(isServing: Bool) {
         carrier = .allocate(capacity: 1)
-        carrier.initialize(to: Carrier(Slot(0), isServing: isServing, headBytes: 4096, store: store))
+        carrier.initialize(to: HTTP2Connection(Slot(0), isServing: isServing, headBytes: 4096, store: store))
         if isServing {
-            ServingSession.begin(carrier, streams: 10)
+            HTTP2FrontendSession.begin(carrier, streams: 10)
         } else {
             carrier.pointee.phase = .greeting
-            DiallingSession.begin(carrier)
+            HTTP2BackendSession.begin(carrier)
             store.pointee.pool.removeFirst(ConnectionPreface.text.utf8CodeUnitCount, of: &carrier.pointee.output)
         }
     }
 
     /// Feeds `input` in pieces whose size is derived from its first byte. Calls `take` for each stream that becomes
     /// ready.
-    mutating func receive(_ input: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>) -> Void) {
+    mutating func receive(_ input: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<HTTP2Stream>) -> Void) {
         Input.withCopy(UnsafeRawBufferPointer(rebasing: input.dropFirst())) { copy in
             let step = max(1, Int(input[0]) * input.count / 256)
             for start in stride(from: 0, to: copy.count, by: step) {
@@ -40,11 +40,11 @@ struct FrameTalk: ~Copyable {
     }
 
     mutating func receive(
-        piece: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<StreamChannel>) -> Void
+        piece: UnsafeRawBufferPointer, _ take: (UnsafeMutablePointer<HTTP2Stream>) -> Void
     ) {
         guard carrier.pointee.isSpeaking else { return }
-        do throws(StreamError) { try FrameReader.read(piece, carrier) } catch {
-            FrameWriter.sayFarewell(carrier.pointee.lastTaken, error, to: carrier)
+        do throws(HTTP2ErrorCode) { try HTTP2FrameReader.read(piece, carrier) } catch {
+            HTTP2FrameWriter.sayFarewell(carrier.pointee.lastTaken, error, to: carrier)
         }
         while let channel = store.pointee.popReady() { take(channel) }
         send()
@@ -54,7 +54,7 @@ struct FrameTalk: ~Copyable {
 
     private mutating func send() {
         while true {
-            FrameWriter.writeWaiting(carrier)
+            HTTP2FrameWriter.writeWaiting(carrier)
             if carrier.pointee.output.isEmpty { break }
             checkFrames(carrier.pointee.output.bytes)
             carrier.pointee.passedBytes += UInt64(carrier.pointee.output.count)
@@ -68,14 +68,14 @@ struct FrameTalk: ~Copyable {
     private mutating func checkFrames(_ output: UnsafeRawBufferPointer) {
         var position = 0
         while position < output.count {
-            check(position + FrameHead.byteCount <= output.count, "a part of a frame's head")
-            let head = FrameHead(UnsafeRawBufferPointer(rebasing: output[position...]))
-            position += FrameHead.byteCount
-            check(head.length <= min(FrameHead.longestPayload, output.count - position), "a frame of a wrong length")
+            check(position + HTTP2FrameHeader.byteCount <= output.count, "a part of a frame's head")
+            let head = HTTP2FrameHeader(UnsafeRawBufferPointer(rebasing: output[position...]))
+            position += HTTP2FrameHeader.byteCount
+            check(head.length <= min(HTTP2FrameHeader.longestPayload, output.count - position), "a frame of a wrong length")
             let payload = output[position..<position + head.length]
             position += head.length
-            if head.kind == FrameKind.goAway.rawValue { carrier.pointee.isSpeaking = false }
-            guard head.kind == FrameKind.headers.rawValue || head.kind == FrameKind.continuation.rawValue else {
+            if head.kind == HTTP2FrameType.goAway.rawValue { carrier.pointee.isSpeaking = false }
+            guard head.kind == HTTP2FrameType.headers.rawValue || head.kind == HTTP2FrameType.continuation.rawValue else {
                 continue
             }
             block += payload
@@ -89,7 +89,7 @@ struct FrameTalk: ~Copyable {
         var position = 0
         decoder.begin()
         block.withUnsafeBytes { block in
-            do throws(StreamError) {
+            do throws(HTTP2ErrorCode) {
                 while let field = try decoder.next(block, at: &position, texts) {
                     check(field.isSound, "a field with characters that it may not have")
                 }

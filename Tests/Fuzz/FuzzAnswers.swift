@@ -13,12 +13,12 @@ func fuzzAnswers(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
             checkAnswer(channel)
             store.pointee.pool.giveBack(&channel.pointee.text)
         }
-        StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
+        HTTP2StreamLifecycle.use(channel.pointee.data.bytes.count, of: channel)
         store.pointee.pool.giveBack(&channel.pointee.data)
         check(channel.pointee.inputTrailer.bytes.count <= 2 * TrailerSection.maximumBytes, "endless trailers")
         if channel.pointee.flags.contains(.gone) { store.pointee.remove(channel) }
     }
-    check(DiallingSession.streamLimit(carrier) <= DiallingSession.maximumStreams, "more streams than wanted")
+    check(HTTP2BackendSession.streamLimit(carrier) <= HTTP2BackendSession.maximumStreams, "more streams than wanted")
     talk.end()
     return 0
 }
@@ -30,10 +30,10 @@ private let requests: [StaticString] = [
     "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\n",
 ]
 
-private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<Carrier>) {
+private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<HTTP2Connection>) {
     let store = carrier.pointee.store
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
-    guard let head = BackendRequest(bytes, isSecure: false, into: &store.pointee.fields) else {
+    guard let head = HTTP1ToHTTP2Request(bytes, isSecure: false, into: &store.pointee.fields) else {
         fatalError("a request that can not be read")
     }
     check(head.byteCount == bytes.count, "another end of the head")
@@ -44,11 +44,11 @@ private func submit(_ text: StaticString, _ carrier: UnsafeMutablePointer<Carrie
     channel.pointee.flags.insert(.outputEnded)
     store.pointee.open(channel, as: carrier.pointee.nextStream)
     carrier.pointee.nextStream += 2
-    FrameWriter.writeHead(on: channel, isEnd: false)
+    HTTP2FrameWriter.writeHead(on: channel, isEnd: false)
     store.pointee.wait(channel)
 }
 
-private func checkAnswer(_ channel: UnsafeMutablePointer<StreamChannel>) {
+private func checkAnswer(_ channel: UnsafeMutablePointer<HTTP2Stream>) {
     var rest = channel.pointee.text.bytes
     while !rest.isEmpty {
         var progress = ParseProgress()

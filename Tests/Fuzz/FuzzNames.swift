@@ -4,14 +4,14 @@ import Posix
 /// as resolv.conf and as a hosts file. Every result must be a usable query target or address.
 func fuzzNames(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     let bytes = Array(UnsafeBufferPointer(start: data, count: size))
-    check(!NameServers(parsing: bytes).servers.isEmpty, "nobody to ask")
+    check(!ResolvConf(parsing: bytes).servers.isEmpty, "nobody to ask")
     _ = HostsFile(parsing: bytes)
     guard size >= 3 else { return 0 }
-    for kind in DNSQuestion.Kind.allCases {
+    for kind in DNSQuestion.RecordType.allCases {
         let question = DNSQuestion("_http._tcp.app.internal", kind)!
         let query = question.encoded(id: 7)
         let head: [UInt8] = [0, 7, 0x81, 0x80, 0, 1, 0, bytes[0], 0, bytes[1], 0, bytes[2]]
-        guard let reply = DNSReply(head + query[12...] + bytes[3...], to: question, id: 7) else {
+        guard let reply = DNSResponse(head + query[12...] + bytes[3...], to: question, id: 7) else {
             fatalError("an answer to the question is none")
         }
         guard case .found(let answer) = reply else { continue }

@@ -12,7 +12,7 @@ func fuzzProbes(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
 }
 
 private func result(of probe: HealthCheck.Probe, _ frames: [UInt8], step: Int) -> ProbeResult? {
-    var call = ProbeCall(probe, host: "test", isSecure: false)
+    var call = HTTP2Probe(probe, host: "test", isSecure: false)
     defer { call.end() }
     _ = call.takeOutput()
     var said = 0

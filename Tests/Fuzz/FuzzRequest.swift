@@ -13,7 +13,7 @@ func fuzzRequest(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
         }
         guard case .complete(let head) = outcome else { return }
         checkBody(UnsafeMutableRawBufferPointer(rebasing: whole[head.byteCount...]), head.traits.framing)
-        for trusted in [ForwardedField?.none, .xForwardedFor, .forwarded] {
+        for trusted in [ClientAddressField?.none, .xForwardedFor, .forwarded] {
             checkForwarded(head, UnsafeRawBufferPointer(whole), trusted)
         }
     }
@@ -27,12 +27,12 @@ private func checkNormal(_ path: UnsafeRawBufferPointer) {
     }
 }
 
-private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointer, _ trusted: ForwardedField?) {
+private func checkForwarded(_ head: RequestHead, _ source: UnsafeRawBufferPointer, _ trusted: ClientAddressField?) {
     let peer = IPAddress(v4: 0x0a00_0001)
     let proxies = [IPNetwork(IPAddress(v4: 0x0a00_0000), prefixLength: 8)!]
     let client = proxies.withUnsafeBufferPointer { proxies in
         trusted.map {
-            ClientAddress.find(from: peer, source, fields, count: head.fieldCount, in: $0, trusted: proxies)
+            ClientAddressResolver.find(from: peer, source, fields, count: head.fieldCount, in: $0, trusted: proxies)
         } ?? peer
     }
     let context = ForwardingContext(

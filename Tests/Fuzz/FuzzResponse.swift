@@ -26,7 +26,7 @@ func fuzzResponse(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
 
 private func checkForwarded(_ head: ResponseHead, _ method: HTTPMethod, _ source: UnsafeRawBufferPointer) {
     let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-    let settings = ReplySettings(
+    let settings = ResponseWriteSettings(
         framing: framing, announcesClose: false, clientVersion: .http11,
         date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     let written = ResponseHeadWriter.write(head, of: source, fields: fields, settings: settings, into: headBuffer)

@@ -6,13 +6,13 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     guard size > 1 else { return 0 }
     var talk = FrameTalk(isServing: true)
     let store = talk.store
-    func take(_ channel: UnsafeMutablePointer<StreamChannel>) {
+    func take(_ channel: UnsafeMutablePointer<HTTP2Stream>) {
         if channel.pointee.flags.contains(.gone) { return store.pointee.remove(channel) }
         if !channel.pointee.text.isEmpty {
             checkRequest(channel)
             store.pointee.pool.giveBack(&channel.pointee.text)
         }
-        StreamEnds.use(channel.pointee.data.bytes.count, of: channel)
+        HTTP2StreamLifecycle.use(channel.pointee.data.bytes.count, of: channel)
         store.pointee.pool.giveBack(&channel.pointee.data)
         channel.pointee.flags.insert(.wantsReceive)
         // Every second stream is read to its end before it gets a response.
@@ -26,7 +26,7 @@ func fuzzStreams(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
     return 0
 }
 
-private func checkRequest(_ channel: UnsafeMutablePointer<StreamChannel>) {
+private func checkRequest(_ channel: UnsafeMutablePointer<HTTP2Stream>) {
     let source = channel.pointee.text.bytes
     let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: source.count, alignment: 1)
     defer { copy.deallocate() }
@@ -43,17 +43,17 @@ private func checkRequest(_ channel: UnsafeMutablePointer<StreamChannel>) {
     }
 }
 
-private func answer(_ channel: UnsafeMutablePointer<StreamChannel>, _ store: UnsafeMutablePointer<StreamStore>) {
+private func answer(_ channel: UnsafeMutablePointer<HTTP2Stream>, _ store: UnsafeMutablePointer<HTTP2StreamStore>) {
     let text: StaticString = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nDate: now\r\n\r\n"
     let bytes = UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
     let form = channel.pointee.form
-    guard let head = ReplyHead(bytes, to: form, key: channel.pointee.key, into: &store.pointee.fields) else {
+    guard let head = HTTP1ToHTTP2Response(bytes, to: form, key: channel.pointee.key, into: &store.pointee.fields) else {
         fatalError("an answer that can not be read")
     }
     check(head.byteCount == bytes.count, "another end of the head")
     channel.pointee.flags.insert([.outputEnded, .closing])
-    if case .complete = head.body { return FrameWriter.writeHead(on: channel, isEnd: true) }
-    FrameWriter.writeHead(on: channel, isEnd: false)
+    if case .complete = head.body { return HTTP2FrameWriter.writeHead(on: channel, isEnd: true) }
+    HTTP2FrameWriter.writeHead(on: channel, isEnd: false)
     store.pointee.pool.append(UnsafeRawBufferPointer(rebasing: bytes[..<2]), to: &channel.pointee.output)
     store.pointee.wait(channel)
 }

@@ -11,8 +11,8 @@ func fuzzTokens(_ data: UnsafePointer<UInt8>, _ size: Int) -> Int32 {
 }
 
 private func read(_ text: [UInt8]) {
-    guard let token = SignedToken(text) else { return }
-    check(text.count <= SignedToken.longest, "a token that is too long")
+    guard let token = JWT(text) else { return }
+    check(text.count <= JWT.longest, "a token that is too long")
     for name in ["aud", "scope", "realm_access.roles", "", "."] {
         let (texts, words) = (token.claims.texts(name), token.claims.words(name))
         check(!words.contains(""), "an empty word")

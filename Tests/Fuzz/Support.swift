@@ -13,8 +13,8 @@ enum Input {
     /// Parses the message incrementally, as if it arrived in pieces. The split points are derived from its length.
     static func inPieces<Head>(
         _ message: UnsafeMutableRawBufferPointer,
-        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParse<Head>
-    ) -> HeadParse<Head> {
+        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParseResult<Head>
+    ) -> HeadParseResult<Head> {
         var progress = ParseProgress()
         var cuts = Cuts(message.count)
         var available = 0
@@ -76,11 +76,11 @@ private struct DecodedBody {
     var data: [UInt8] = []
     var consumed = 0
     var isComplete = false
-    var fault: HTTPFault?
+    var fault: HTTPError?
 
     /// Decodes one piece and returns how many of its bytes belonged to the body.
     mutating func take(_ piece: UnsafeMutableRawBufferPointer, _ decoder: inout BodyDecoder) -> Int {
-        do throws(HTTPFault) {
+        do throws(HTTPError) {
             let progress = try decoder.decode(piece)
             data += piece[progress.data]
             consumed += progress.consumed

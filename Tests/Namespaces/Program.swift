@@ -4,7 +4,7 @@ import Posix
 /// Runs a system program to completion and captures its output.
 package enum Program {
     package struct Outcome: Sendable {
-        package var end: ChildProcess.End
+        package var end: ChildProcess.Termination
         /// Standard output and standard error together.
         package var output: String
 

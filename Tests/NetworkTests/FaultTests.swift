@@ -7,7 +7,7 @@ import Testing
 import Waiting
 
 /// A fault to inject into the node that holds the virtual address.
-private enum Fault: String, CaseIterable, CustomTestStringConvertible {
+private enum HolderFault: String, CaseIterable, CustomTestStringConvertible {
     case kill, terminate, transfer, stopGateway, stopAll, killAll, cutCable, crash
     case raftBlocked, nothingArrives, packetLoss
 
@@ -28,10 +28,10 @@ private enum Fault: String, CaseIterable, CustomTestStringConvertible {
 /// the address at the same time.
 @Suite(.serialized, .enabled(if: Namespace.isInside(.root), "runs inside NetworkTests"))
 struct FaultTests {
-    @Test(arguments: Fault.allCases)
-    fileprivate func neverTwoOwners(_ fault: Fault) throws {
+    @Test(arguments: HolderFault.allCases)
+    fileprivate func neverTwoOwners(_ fault: HolderFault) throws {
         let cluster = try NetworkCluster()
-        let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
+        let observer = try OwnershipObserver(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         for _ in 1...2 {
             let former = try cluster.holder()
@@ -55,9 +55,9 @@ struct FaultTests {
     @Test func severalAddressesMoveTogetherAndNoneHasTwoOwners() throws {
         let addresses = [NetworkCluster.virtualAddress, "10.77.0.101", "fd77::100"]
         let cluster = try NetworkCluster(addresses: addresses)
-        let observers = try addresses.map { try Observer(interface: "switch0", address: $0) }
+        let observers = try addresses.map { try OwnershipObserver(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
-        for fault in [Fault.stopAll, .transfer, .cutCable, .kill] {
+        for fault in [HolderFault.stopAll, .transfer, .cutCable, .kill] {
             let former = try cluster.holder()
             let hardware = try cluster.network.hardware(of: former)
             let isHeld = eventually { observers.allSatisfy { $0.current == hardware } ? true : nil }
@@ -98,7 +98,7 @@ struct FaultTests {
     }
 
     /// Injects the fault and returns a closure that undoes it.
-    private func cause(_ fault: Fault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
+    private func cause(_ fault: HolderFault, at node: Int, in cluster: NetworkCluster) throws -> () throws -> Void {
         let network = cluster.network
         let guardian = try cluster.guardProcess(of: node)
         func restart() throws {

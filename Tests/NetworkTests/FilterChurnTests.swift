@@ -12,7 +12,7 @@ struct FilterChurnTests {
     /// Uses timing that tolerates a busy machine, so that the address is not released for an unrelated reason.
     @Test func theHolderStaysTheHolder() throws {
         let cluster = try NetworkCluster(timing: .wan)
-        let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
+        let observer = try OwnershipObserver(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         let holder = try cluster.holder()
         let churn = try cluster.churnFilters(of: holder, times: 12)
@@ -26,7 +26,7 @@ struct FilterChurnTests {
     /// owners.
     @Test func failoversMeanwhileHaveOneOwner() throws {
         let cluster = try NetworkCluster(timing: .fast)
-        let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
+        let observer = try OwnershipObserver(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         let churns = try cluster.network.nodes.map { try cluster.churnFilters(of: $0, times: 1000) }
         for signal in [SIGKILL, SIGSTOP] {

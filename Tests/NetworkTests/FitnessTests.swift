@@ -12,7 +12,7 @@ struct FitnessTests {
     @Test func aHolderThatCanNotOpenAPortHandsTheAddressOver() throws {
         let cluster = try NetworkCluster(timing: .wan)
         let former = try cluster.holder()
-        let observer = try Observer(interface: "switch0", address: NetworkCluster.virtualAddress)
+        let observer = try OwnershipObserver(interface: "switch0", address: NetworkCluster.virtualAddress)
         defer { observer.stop() }
         let other = try cluster.occupy(port: 8081, at: former)
         defer { end(other) }

@@ -26,7 +26,7 @@ struct HostDeathTests {
         try cluster.crash(former)
         _ = try cluster.holder(otherThan: former)
         let outcomes = clients.indices.map { clients[$0].ask(.small) }
-        print(Summary(outcomes, clients.map(\.waited)))
+        print(OutcomeSummary(outcomes, clients.map(\.waited)))
         // On a busy machine, clients learn the address's new location late, and connections that take too long to
         // rebuild are reset.
         let least = getenv("GWNODE_CONNECTIONS") == nil ? 1 : outcomes.count * 99 / 100
@@ -52,7 +52,7 @@ struct HostDeathTests {
         // The node could not reach the backends either, and has to detect that they are up again.
         let own = try #require(SocketAddress("\(VirtualNetwork.address(of: former)):8080"))
         let reaches = eventually {
-            var client = RestingClient(to: own, number: 900)
+            var client = KeepAliveClient(to: own, number: 900)
             return client?.ask(.small) == .answered ? true : nil
         }
         try #require(reaches == true, "\(cluster.logs())")
@@ -76,7 +76,7 @@ struct HostDeathTests {
         try cluster.crash(former)
         _ = try cluster.holder(otherThan: former)
         let outcomes = clients.indices.map { clients[$0].receive() }
-        print(Summary(outcomes, clients.map(\.waited)))
+        print(OutcomeSummary(outcomes, clients.map(\.waited)))
         #expect(outcomes[..<20].allSatisfy { $0 == .ended }, "an order that nobody may repeat\n\(cluster.logs())")
         #expect(outcomes[20...].allSatisfy { $0 == .answered || $0 == .ended }, "\(cluster.logs())")
         #expect(backend.problems == [])
@@ -93,7 +93,7 @@ struct HostDeathTests {
         try cluster.crash(former)
         _ = try cluster.holder(otherThan: former)
         let outcomes = clients.indices.map { clients[$0].receive() }
-        print(Summary(outcomes, clients.map(\.waited)))
+        print(OutcomeSummary(outcomes, clients.map(\.waited)))
         #expect(outcomes.allSatisfy { $0 == .ended }, "\(cluster.logs())")
         #expect(backend.problems == [])
     }
@@ -125,13 +125,13 @@ struct HostDeathTests {
         try cluster.transfer(from: next)
         _ = try cluster.holder(otherThan: next)
         let outcomes = clients.indices.map { clients[$0].receive() }
-        print(Summary(outcomes, clients.map(\.waited)))
+        print(OutcomeSummary(outcomes, clients.map(\.waited)))
         #expect(outcomes.allSatisfy { $0 == .ended }, "\(cluster.logs())")
         #expect(backend.problems == [])
     }
 
     /// Sends a POST on every connection, and waits until the backend has executed them all without responding.
-    private static func orderInVain(_ clients: inout [RestingClient], _ backend: NumberedBackend) {
+    private static func orderInVain(_ clients: inout [KeepAliveClient], _ backend: NumberedBackend) {
         backend.isSilent = true
         for client in clients.indices { clients[client].send(.order) }
         let count = clients.count
@@ -139,7 +139,7 @@ struct HostDeathTests {
     }
 
     /// Connects clients to the addresses in turn, and completes one request on each connection.
-    private static func connect(_ count: Int, without setting: String?) throws -> [RestingClient] {
+    private static func connect(_ count: Int, without setting: String?) throws -> [KeepAliveClient] {
         if let setting { try set(setting, "0") }
         defer { if let setting { try? set(setting, "1") } }
         return try (0..<count).map { try answered(UInt32($0), at: addresses[$0 % addresses.count]) }
@@ -147,10 +147,10 @@ struct HostDeathTests {
 
     /// Returns a client that has completed one request, sent promptly after connecting. If the connection were idle for
     /// longer before that, the holder would share a record that the test cannot tell from a later one.
-    private static func answered(_ number: UInt32, at address: SocketAddress) throws -> RestingClient {
-        let found = eventually { () -> RestingClient? in
+    private static func answered(_ number: UInt32, at address: SocketAddress) throws -> KeepAliveClient {
+        let found = eventually { () -> KeepAliveClient? in
             let began = Instant.now()
-            guard var client = RestingClient(to: address, number: number) else { return nil }
+            guard var client = KeepAliveClient(to: address, number: number) else { return nil }
             client.send(.small)
             let wasSoon = .now() - began < .milliseconds(100)
             return client.receive() == .answered && wasSoon ? client : nil
@@ -179,11 +179,11 @@ struct HostDeathTests {
     }
 }
 
-private struct Summary: CustomStringConvertible {
+private struct OutcomeSummary: CustomStringConvertible {
     let description: String
 
-    init(_ outcomes: [RestingClient.Outcome], _ waited: [Nanoseconds]) {
-        func count(_ outcome: RestingClient.Outcome) -> Int { outcomes.count { $0 == outcome } }
+    init(_ outcomes: [KeepAliveClient.Outcome], _ waited: [Nanoseconds]) {
+        func count(_ outcome: KeepAliveClient.Outcome) -> Int { outcomes.count { $0 == outcome } }
         description =
             "after the death of a machine \(count(.answered)) of \(outcomes.count) requests were answered, "
             + "\(count(.ended)) connections ended, \(count(.silent)) were silent; longest wait \(waited.max() ?? .zero)"

@@ -19,7 +19,7 @@ struct KilledGatewayTests {
         let backend = try NumberedBackend()
         defer { backend.stop() }
         let cluster = try NetworkCluster.forLastingConnections()
-        var clients = try IdleClients(Self.connections, to: Self.addresses, IdleClients.Dialect.allCases)
+        var clients = try IdleClients(Self.connections, to: Self.addresses, IdleClients.TCPVariant.allCases)
         for round in 1...2 {
             try #require(clients.ask() == [], "\(cluster.logs())")
             let former = try cluster.holder()
@@ -92,7 +92,7 @@ struct KilledGatewayTests {
         let cluster = try NetworkCluster.forLastingConnections(nodes: nodes)
         let former = try cluster.holder()
         var clients = try (0..<70).map { client in
-            try #require(RestingClient(to: Self.addresses[client % 2], number: UInt32(client)))
+            try #require(KeepAliveClient(to: Self.addresses[client % 2], number: UInt32(client)))
         }
         for client in clients.indices { clients[client].send(.order) }
         try #require(eventually { backend.carriedOut.count == clients.count ? true : nil } == true, "\(cluster.logs())")

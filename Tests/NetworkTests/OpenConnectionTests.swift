@@ -69,7 +69,7 @@ struct OpenConnectionTests {
     /// Connects from `port` as soon as it is free. TCP timestamps are off, because they would distinguish the new
     /// connection from an earlier one.
     private func connect(from port: UInt16?) throws -> BlockingConnection? {
-        try IdleClients.Dialect.withoutTimestamps.use {
+        try IdleClients.TCPVariant.withoutTimestamps.use {
             eventually { BlockingConnection(to: NetworkCluster.service, from: port) }
         }
     }
@@ -93,7 +93,7 @@ struct OpenConnectionTests {
             timing: .wan, moveTimeout: "100ms", addresses: Self.addresses.map(\.ip.description),
             hasNumberedBackend: true)
         var clients = try (0..<20).map { client in
-            try #require(RestingClient(to: Self.addresses[client % Self.addresses.count], number: UInt32(client)))
+            try #require(KeepAliveClient(to: Self.addresses[client % Self.addresses.count], number: UInt32(client)))
         }
         for client in clients.indices { #expect(clients[client].ask(.small) == .answered) }
         backend.isSilent = true
@@ -119,7 +119,7 @@ struct OpenConnectionTests {
             timing: .wan, moveTimeout: "20s", addresses: Self.addresses.map(\.ip.description),
             hasNumberedBackend: true)
         let load = try NumberedLoad(clients: Self.clients, to: Self.addresses)
-        var moves: [NumberedLoad.Timing] = []
+        var moves: [NumberedLoad.TimeSpan] = []
         var former = try cluster.holder()
         for _ in 0..<Self.moves where load.problems.isEmpty {
             #expect(eventually { load.isAnsweredAgain() ? true : nil } == true)
@@ -141,7 +141,7 @@ struct OpenConnectionTests {
 private struct AddedLatency: CustomStringConvertible {
     private var sorted: [Nanoseconds] = []
 
-    init(of clients: [[NumberedLoad.Timing]], by moves: [NumberedLoad.Timing]) {
+    init(of clients: [[NumberedLoad.TimeSpan]], by moves: [NumberedLoad.TimeSpan]) {
         for timings in clients {
             guard !timings.isEmpty else { continue }
             let usual = timings.map { $0.to - $0.from }.sorted()[timings.count / 2]

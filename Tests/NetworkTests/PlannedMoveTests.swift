@@ -16,7 +16,7 @@ struct PlannedMoveTests {
     @Test func noRequestFails() throws {
         let cluster = try NetworkCluster(timing: .wan)
         // A request that takes this long counts as failed. A slow machine alone does not reach the timeout.
-        let load = try Load(threads: 4) { { get(NetworkCluster.service, within: .seconds(20)) } }
+        let load = try RequestLoop(threads: 4) { { get(NetworkCluster.service, within: .seconds(20)) } }
         for move in Move.allCases {
             let former = try cluster.holder()
             try load.waitForAnswers()
@@ -41,8 +41,8 @@ struct PlannedMoveTests {
     @Test func openConnectionsGoOnAtTheNextHolder() throws {
         let cluster = try NetworkCluster(timing: .wan)
         var former = try cluster.holder()
-        let idle = try (0..<200).map { _ in try HeldConnection(to: NetworkCluster.service) }
-        let begun = try HeldConnection(to: NetworkCluster.service)
+        let idle = try (0..<200).map { _ in try PersistentConnection(to: NetworkCluster.service) }
+        let begun = try PersistentConnection(to: NetworkCluster.service)
         for _ in 0..<2 {
             for connection in idle { #expect(try connection.get()?.hasPrefix("HTTP/1.1 200 ") == true) }
             try begun.send("GET / HTTP/1.1\r\nHo")
@@ -58,8 +58,8 @@ struct PlannedMoveTests {
     /// The clients send requests in a loop and never reconnect.
     @Test func busyConnectionsGoOnThroughManyMoves() throws {
         let cluster = try NetworkCluster(timing: .wan)
-        let load = try Load(threads: 8) {
-            let connection = try? HeldConnection(to: NetworkCluster.service)
+        let load = try RequestLoop(threads: 8) {
+            let connection = try? PersistentConnection(to: NetworkCluster.service)
             return { (try? connection?.get())?.hasPrefix("HTTP/1.1 200 ") == true }
         }
         var former = try cluster.holder()
@@ -77,7 +77,7 @@ struct PlannedMoveTests {
     @Test func openConnectionsEndInOrder() throws {
         let cluster = try NetworkCluster(timing: .wan, moveTimeout: "20s", movesConnections: false)
         let former = try cluster.holder()
-        let asking = try HeldConnection(to: NetworkCluster.service)
+        let asking = try PersistentConnection(to: NetworkCluster.service)
         #expect(try asking.get()?.contains("Connection: close") == false)
         let order = try cluster.beginOrder(["leader", "transfer"], at: former)
         let end = eventually { () -> String? in
@@ -90,7 +90,7 @@ struct PlannedMoveTests {
 }
 
 /// A set of threads that send requests in a loop and count the failures.
-private final class Load: Sendable {
+private final class RequestLoop: Sendable {
     private let isStopping = Atomic(false)
     private let answered = Atomic(0)
     private let failed = Atomic(0)
@@ -130,7 +130,7 @@ private final class Load: Sendable {
 }
 
 /// An HTTP/1.1 client connection that stays open between requests.
-private final class HeldConnection {
+private final class PersistentConnection {
     private let socket: FileDescriptor
 
     init(to address: SocketAddress) throws {

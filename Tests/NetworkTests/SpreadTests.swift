@@ -28,7 +28,7 @@ struct SpreadTests {
 
     @Test func noAddressHasTwoOwnersWhoeverFails() throws {
         let cluster = try NetworkCluster(timing: .lan, addresses: Self.addresses, isSpread: true)
-        let observers = try Self.addresses.map { try Observer(interface: "switch0", address: $0) }
+        let observers = try Self.addresses.map { try OwnershipObserver(interface: "switch0", address: $0) }
         defer { for observer in observers { observer.stop() } }
         let faults = Self.rounds.map { Array(repeating: SpreadFault.allCases, count: $0).flatMap(\.self) }
         var outages: [SpreadFault: [(own: Double, others: Double)]] = [:]
@@ -107,7 +107,7 @@ struct SpreadTests {
     /// Injects the fault and undoes it. Returns the outage of the victim's address and the longest outage of any other
     /// address, in milliseconds.
     private func cause(
-        _ fault: SpreadFault, in cluster: NetworkCluster, _ observers: [Observer]
+        _ fault: SpreadFault, in cluster: NetworkCluster, _ observers: [OwnershipObserver]
     ) throws -> (own: Double, others: Double) {
         let (victim, address) = try chooseVictim(of: fault, in: cluster)
         let guardian = try cluster.guardProcess(of: victim)

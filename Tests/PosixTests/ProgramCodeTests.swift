@@ -33,8 +33,8 @@ import Testing
 
     @Test func codeLeavesMemoryAndWhatWasWrittenStays() throws {
         let pages = 64
-        let code = try Mapping(pages: pages, PROT_READ | PROT_EXEC)
-        let data = try Mapping(pages: pages, PROT_READ | PROT_WRITE)
+        let code = try ExecutableMapping(pages: pages, PROT_READ | PROT_EXEC)
+        let data = try ExecutableMapping(pages: pages, PROT_READ | PROT_WRITE)
         let first = code.start.load(as: UInt64.self)
         data.start.storeBytes(of: ~first, as: UInt64.self)
         #expect(code.isMapped)
@@ -46,7 +46,7 @@ import Testing
 }
 
 /// A private memory mapping of the test executable.
-private final class Mapping {
+private final class ExecutableMapping {
     let start: UnsafeMutableRawPointer
     private let size: Int
 

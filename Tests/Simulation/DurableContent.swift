@@ -3,9 +3,9 @@ import Raft
 /// A reference model of what a node's disk must contain, against which the real storage is checked.
 struct DurableContent: Equatable, CustomStringConvertible {
     var hardState = HardState()
-    var snapshot: Snapshot?
+    var snapshot: RaftSnapshot?
     /// The entries that follow the snapshot.
-    var entries: [Entry] = []
+    var entries: [LogEntry] = []
 
     /// Returns whether the entry is in the log or covered by the snapshot.
     func holds(_ position: LogPosition) -> Bool {
@@ -34,7 +34,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
     }
 
     /// Stores a snapshot that the node took of its own state, and drops the entries that it covers.
-    mutating func keep(_ snapshot: Snapshot) {
+    mutating func keep(_ snapshot: RaftSnapshot) {
         guard snapshot.index > self.snapshot?.index ?? .zero else { return }
         self.snapshot = snapshot
         let isContinued = entries.contains { $0.position == snapshot.position }
@@ -64,7 +64,7 @@ struct DurableContent: Equatable, CustomStringConvertible {
         return all
     }
 
-    private mutating func store(_ new: [Entry]) {
+    private mutating func store(_ new: [LogEntry]) {
         guard let first = new.first else { return }
         let kept = entries.first.map { max(0, Int(first.index.number) - Int($0.index.number)) } ?? 0
         entries.removeSubrange(min(kept, entries.count)...)

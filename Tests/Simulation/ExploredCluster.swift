@@ -20,7 +20,7 @@ struct ExploredCluster: Hashable {
         var core: Raft
         var now: Instant
         var hardState = HardState()
-        var entries: [Entry] = []
+        var entries: [LogEntry] = []
         var pending: [WriteTicket] = []
         var starts: UInt64 = 1
 
@@ -37,21 +37,21 @@ struct ExploredCluster: Hashable {
 
     /// Commit notices are sent without delay, because a delay would multiply the states without changing any message.
     private static let timing = {
-        var timing = Timing.lan
+        var timing = RaftTiming.lan
         timing.commitNotice = .zero
         return timing
     }()
     private let founders: Membership
     private var nodes: [Node]
     /// The messages in flight on each link, indexed by `sender * nodes.count + receiver`.
-    private var links: [[Message]]
-    private var budget: Exploration.Budget
+    private var links: [[RaftMessage]]
+    private var budget: StateSpaceSearch.Budget
     /// The leader of each term, as its node number and start count.
     private var leaders: [UInt64: [UInt64]] = [:]
-    private var committed: [Entry] = []
+    private var committed: [LogEntry] = []
     private(set) var violation: String?
 
-    init(nodes count: Int, budget: Exploration.Budget) {
+    init(nodes count: Int, budget: StateSpaceSearch.Budget) {
         let founders = Membership(voters: (1...UInt64(count)).map { NodeID($0) })
         self.founders = founders
         self.budget = budget
@@ -63,7 +63,7 @@ struct ExploredCluster: Hashable {
     }
 
     private static func core(of id: NodeID, starts: UInt64, _ recovered: RecoveredState, _ now: Instant) -> Raft {
-        Raft(Settings(id: id, timing: timing, seed: id.number * 1000 + starts), recovered: recovered, at: now)
+        Raft(RaftSettings(id: id, timing: timing, seed: id.number * 1000 + starts), recovered: recovered, at: now)
     }
 
     var possibleEvents: [Event] {
@@ -146,7 +146,7 @@ struct ExploredCluster: Hashable {
     /// Queues a message on its link, with two exceptions that keep the state space small. Pre-votes are delivered
     /// immediately, because they do not change the receiver's state. Heartbeats are dropped, because appends carry the
     /// same information.
-    private mutating func send(_ envelope: Envelope, from sender: Int) {
+    private mutating func send(_ envelope: OutgoingMessage, from sender: Int) {
         let receiver = envelope.to.position
         switch envelope.message {
         case .preVoteRequest, .preVoteReply:

@@ -14,7 +14,7 @@ extension Simulation {
         }
     }
 
-    private mutating func inject(_ fault: Plan.Fault) {
+    private mutating func inject(_ fault: SimulationPlan.Fault) {
         coverage.note(fault)
         let victim = likelyLeader()
         switch fault {
@@ -47,9 +47,9 @@ extension Simulation {
         chance(500) ? leaderPosition ?? pickNode() : pickNode()
     }
 
-    private mutating func drawCrash() -> SimulatedDisk.Crash { chance(plan.powerLosses) ? .power : .process }
+    private mutating func drawCrash() -> SimulatedDisk.CrashKind { chance(plan.powerLosses) ? .power : .process }
 
-    mutating func crash(_ position: Int, _ crash: SimulatedDisk.Crash) {
+    mutating func crash(_ position: Int, _ crash: SimulatedDisk.CrashKind) {
         guard nodes[position].isUp else { return }
         switch crash {
         case .process: coverage[.processCrashes] += 1
@@ -185,7 +185,7 @@ extension Simulation {
             resume(position)
         }
         // Restart one node after the clients have gone quiet. It must learn the commit index even without new requests.
-        let quiet = plan.faultyTime.count + plan.recovery.count - plan.quietTime + Plan.calmOperationGap.upperBound
+        let quiet = plan.faultyTime.count + plan.recovery.count - plan.quietTime + SimulationPlan.calmOperationGap.upperBound
         let last = nodes[pickNode()]
         queue.schedule(.crash(last.id, boot: last.boot, drawCrash()), at: quiet)
     }

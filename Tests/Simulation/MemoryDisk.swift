@@ -10,7 +10,7 @@ package final class MemoryDisk: Disk {
     }
 
     /// Describes what happens to unsynced writes when the machine loses power.
-    package enum Tear: Equatable, Sendable {
+    package enum TornWrite: Equatable, Sendable {
         case nothingWritten
         case everythingWritten
         /// Earlier writes persist completely, and the last write only up to this many bytes.
@@ -51,7 +51,7 @@ package final class MemoryDisk: Disk {
         }
     }
 
-    package func losePower(_ tear: Tear, renamesArrived: Bool = true) {
+    package func losePower(_ tear: TornWrite, renamesArrived: Bool = true) {
         state.withLock { $0.losePower(tear, renamesArrived: renamesArrived) }
     }
 
@@ -264,7 +264,7 @@ private struct DiskState {
         for (path, inode) in change { durableNames[path] = inode }
     }
 
-    mutating func losePower(_ tear: MemoryDisk.Tear, renamesArrived: Bool) {
+    mutating func losePower(_ tear: MemoryDisk.TornWrite, renamesArrived: Bool) {
         var drawn = RandomSource(seed: 0)
         if case .drawn(let random) = tear { drawn = random }
         for position in inodes.indices where !inodes[position].unsynced.isEmpty {
@@ -281,7 +281,7 @@ private struct DiskState {
         names = durableNames
     }
 
-    private mutating func keep(_ tear: MemoryDisk.Tear, of position: Int, _ drawn: inout RandomSource) {
+    private mutating func keep(_ tear: MemoryDisk.TornWrite, of position: Int, _ drawn: inout RandomSource) {
         guard let last = inodes[position].unsynced.last else { return }
         switch tear {
         case .nothingWritten: break

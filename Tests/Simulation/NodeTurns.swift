@@ -41,12 +41,12 @@ extension Simulation {
 
     private mutating func reconnect(_ position: Int) {
         for other in nodes.indices where other != position {
-            let delay = draw(isFaulty ? plan.reconnect : Plan.healthyReconnect)
+            let delay = draw(isFaulty ? plan.reconnect : SimulationPlan.healthyReconnect)
             network.reconnect(position, other, at: time + delay)
         }
     }
 
-    mutating func deliver(_ message: Message, from sender: NodeID, to receiver: NodeID) {
+    mutating func deliver(_ message: RaftMessage, from sender: NodeID, to receiver: NodeID) {
         let position = receiver.position
         guard nodes[position].isUp else { return }
         guard !nodes[position].isPaused else {
@@ -80,7 +80,7 @@ extension Simulation {
             case .nothing: break
             case .snapshotBegun:
                 let range = plan.write.lowerBound...4 * plan.write.upperBound
-                let done = time + draw(isFaulty ? range : Plan.healthyWrite)
+                let done = time + draw(isFaulty ? range : SimulationPlan.healthyWrite)
                 queue.schedule(.snapshotWritten(nodes[position].id, boot: boot), at: done)
             case .written(let ticket):
                 trace.line(at: time, "\(nodes[position].id) wrote ticket \(ticket.number)")
@@ -194,7 +194,7 @@ extension Simulation {
         takeSnapshot(position)
     }
 
-    private mutating func apply(_ entries: [Entry], at position: Int) {
+    private mutating func apply(_ entries: [LogEntry], at position: Int) {
         for entry in entries {
             invariants.noteApplied(entry, by: nodes[position])
             guard case .command(let proposal, let bytes) = entry.payload else { continue }
@@ -225,15 +225,15 @@ extension Simulation {
     private mutating func scheduleWritten(_ position: Int) {
         let mayStall = isFaulty && nodes[position].diskFreeAt < time + plan.stall.upperBound
         let isStalled = mayStall && chance(plan.stalledWrites)
-        let duration = isStalled ? plan.stall : isFaulty ? plan.write : Plan.healthyWrite
+        let duration = isStalled ? plan.stall : isFaulty ? plan.write : SimulationPlan.healthyWrite
         // Once this many writes are pending, further ones share a sync, like the disk thread's group commit.
-        let isGrouped = nodes[position].disk.pending.count >= Plan.writesUnderWay
+        let isGrouped = nodes[position].disk.pending.count >= SimulationPlan.writesUnderWay
         let done = max(time, nodes[position].diskFreeAt) + (isGrouped ? 0 : draw(duration))
         nodes[position].diskFreeAt = done
         queue.schedule(.written(nodes[position].id, boot: nodes[position].boot), at: done)
     }
 
-    private mutating func send(_ message: Message, from sender: NodeID, to receiver: NodeID) {
+    private mutating func send(_ message: RaftMessage, from sender: NodeID, to receiver: NodeID) {
         guard receiver.position < nodes.count, network.delivers(from: sender, to: receiver, at: time)
         else { return }
         if isFaulty && chance(plan.lost) { return }

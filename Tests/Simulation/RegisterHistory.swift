@@ -34,7 +34,7 @@ package struct RegisterHistory: Sendable {
     /// All operations that write or read one value. Their zone is the interval between their earliest end and their
     /// latest begin. The register must hold the value throughout a forward zone, but only at some instant of a backward
     /// zone.
-    private struct Cluster {
+    private struct ValueCluster {
         var value: UInt64
         var writeBegin: UInt64?
         var earliestEnd = UInt64.max
@@ -64,9 +64,9 @@ package struct RegisterHistory: Sendable {
     }
 
     private func violation(of operations: [Operation]) -> String? {
-        var clusters: [UInt64: Cluster] = [0: Cluster(value: 0, writeBegin: 0, earliestEnd: 0)]
+        var clusters: [UInt64: ValueCluster] = [0: ValueCluster(value: 0, writeBegin: 0, earliestEnd: 0)]
         for operation in operations {
-            clusters[operation.value, default: Cluster(value: operation.value)].include(operation)
+            clusters[operation.value, default: ValueCluster(value: operation.value)].include(operation)
         }
         for read in operations where read.kind == .read {
             guard let begin = clusters[read.value]?.writeBegin else { return "read of \(read.value), never written" }
@@ -77,7 +77,7 @@ package struct RegisterHistory: Sendable {
         return conflict(among: zones)
     }
 
-    private func conflict(among zones: [Cluster]) -> String? {
+    private func conflict(among zones: [ValueCluster]) -> String? {
         for forward in zones where forward.isForward {
             for other in zones where other.value != forward.value {
                 let overlaps = other.isForward && other.low < forward.high && forward.low < other.high

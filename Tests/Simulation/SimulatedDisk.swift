@@ -5,12 +5,12 @@ import Raft
 struct SimulatedDisk {
     enum Job {
         case write(WriteTicket)
-        case snapshot(Snapshot)
+        case snapshot(RaftSnapshot)
         case forget(before: LogIndex)
     }
 
     /// The result of a completed disk job, as the node sees it.
-    enum Finished {
+    enum JobResult {
         case nothing
         /// This ticket and all earlier ones are durable.
         case written(WriteTicket.ID)
@@ -18,7 +18,7 @@ struct SimulatedDisk {
         case snapshotBegun
     }
 
-    enum Crash {
+    enum CrashKind {
         /// Only the process dies, so everything that it wrote survives.
         case process
         /// The machine loses power, so unsynced writes may be lost in whole or in part.
@@ -35,7 +35,7 @@ struct SimulatedDisk {
     private let memory = MemoryDisk()
     private let storage = StorageBox()
     private(set) var pending: [Job] = []
-    private(set) var snapshotUnderWay: Snapshot?
+    private(set) var snapshotUnderWay: RaftSnapshot?
     /// The contents that have been acknowledged to the core as durable.
     private(set) var durable = DurableContent()
     /// The contents that a restart may find. While the process runs normally, this is only `durable`.
@@ -60,7 +60,7 @@ struct SimulatedDisk {
     }
 
     /// Completes the oldest job, or up to `limit` consecutive writes with one sync.
-    mutating func finish(upTo limit: Int) throws(StorageError) -> Finished {
+    mutating func finish(upTo limit: Int) throws(StorageError) -> JobResult {
         guard let first = pending.first else { return .nothing }
         switch first {
         case .snapshot(let snapshot):
@@ -83,7 +83,7 @@ struct SimulatedDisk {
     }
 
     /// Makes the snapshot in progress durable and queues the compaction of the log that it covers.
-    mutating func finishSnapshot() throws(StorageError) -> Snapshot? {
+    mutating func finishSnapshot() throws(StorageError) -> RaftSnapshot? {
         guard let snapshot = snapshotUnderWay else { return nil }
         snapshotUnderWay = nil
         var kept = durable
@@ -102,7 +102,7 @@ struct SimulatedDisk {
     }
 
     /// Kills the process between two random disk operations, so that some jobs are complete and one is partial.
-    mutating func crash(_ crash: Crash, _ random: inout RandomSource) {
+    mutating func crash(_ crash: CrashKind, _ random: inout RandomSource) {
         let whole = Int(random.next() % UInt64(pending.count + 1))
         for _ in 0..<whole where !storage.hasFailed { _ = try? finish(upTo: 1) }
         interruptFirst(&random)
@@ -117,7 +117,7 @@ struct SimulatedDisk {
         }
     }
 
-    private mutating func interrupt(_ snapshot: Snapshot, _ random: inout RandomSource) {
+    private mutating func interrupt(_ snapshot: RaftSnapshot, _ random: inout RandomSource) {
         memory.stop(after: Int(random.next() % 8))
         storage.saveInterrupted(snapshot)
         memory.goOn()
@@ -151,7 +151,7 @@ struct SimulatedDisk {
         return tickets
     }
 
-    enum Start {
+    enum StartResult {
         case started(RecoveredState)
         /// The process was killed during startup.
         case interrupted
@@ -163,7 +163,7 @@ struct SimulatedDisk {
 
     /// Opens the storage as a new process does. If `interrupted` is true, the disk stops or fails at a random
     /// operation.
-    mutating func start(founding: Membership, interrupted: Bool, _ random: inout RandomSource) -> Start {
+    mutating func start(founding: Membership, interrupted: Bool, _ random: inout RandomSource) -> StartResult {
         if interrupted {
             let operations = Int(random.next() % 16)
             if random.next() % 2 == 0 { memory.stop(after: operations) } else { memory.fail(after: operations) }
@@ -234,12 +234,12 @@ private final class StorageBox {
         try guarded { (self) throws(StorageError) in try self.storage?.forget(before: index) }
     }
 
-    func save(_ snapshot: Snapshot) throws(StorageError) {
+    func save(_ snapshot: RaftSnapshot) throws(StorageError) {
         try guarded { (self) throws(StorageError) in try self.storage?.snapshots.save(snapshot) }
     }
 
     /// Saves a snapshot while the process is being killed, so errors are ignored.
-    func saveInterrupted(_ snapshot: Snapshot) { try? storage?.snapshots.save(snapshot) }
+    func saveInterrupted(_ snapshot: RaftSnapshot) { try? storage?.snapshots.save(snapshot) }
 
     private func guarded(_ body: (StorageBox) throws(StorageError) -> Void) throws(StorageError) {
         do throws(StorageError) { try body(self) } catch {

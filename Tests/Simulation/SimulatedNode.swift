@@ -7,7 +7,7 @@ final class SimulatedNode {
     let clock: SimulatedClock
     let founders: Membership
     let keys: Int
-    let settings: Settings
+    let settings: RaftSettings
     let snapshotEvery: UInt64
 
     var disk: SimulatedDisk
@@ -24,7 +24,7 @@ final class SimulatedNode {
     var isLost = false
     /// Whether the process has exited for an upgrade, leaving its lease and `resumeState` to the next process.
     var isBeingReplaced = false
-    var continuation: Continuation?
+    var continuation: RaftResumeState?
     /// Whether the process is stopped, as by SIGSTOP. Its events are deferred while time continues.
     var isPaused = false
     var waiting: [Simulation.Event] = []
@@ -40,14 +40,14 @@ final class SimulatedNode {
     var snapshotIndex = LogIndex.zero
     var snapshotUnderWay = false
 
-    init(id: NodeID, clock: SimulatedClock, founders: Membership, plan: Plan) {
+    init(id: NodeID, clock: SimulatedClock, founders: Membership, plan: SimulationPlan) {
         self.id = id
         disk = SimulatedDisk(node: id)
         self.clock = clock
         self.founders = founders
         keys = plan.keys
         snapshotEvery = plan.snapshotEvery
-        settings = Settings(id: id, timing: plan.timing, limits: plan.limits, seed: 0)
+        settings = RaftSettings(id: id, timing: plan.timing, limits: plan.limits, seed: 0)
         core = Raft(settings, recovered: RecoveredState(foundingMembership: founders), at: .zero)
         machine = RegisterMachine(keys: plan.keys)
         membership = founders

@@ -5,12 +5,12 @@ import Raft
 /// and clients are simulated, and two runs of the same plan are identical.
 package struct Simulation {
     enum Event {
-        case deliver(Message, from: NodeID, to: NodeID)
+        case deliver(RaftMessage, from: NodeID, to: NodeID)
         /// The core's deadline has arrived, or a deferred turn is due.
         case wake(NodeID, boot: Int, number: Int)
         case written(NodeID, boot: Int)
         case snapshotWritten(NodeID, boot: Int)
-        case crash(NodeID, boot: Int, SimulatedDisk.Crash)
+        case crash(NodeID, boot: Int, SimulatedDisk.CrashKind)
         case restart(NodeID)
         /// A new process replaces the node's current one.
         case replace(NodeID, boot: Int)
@@ -33,25 +33,25 @@ package struct Simulation {
         package var violation: String?
         /// A hash of the run's states, which is equal for identical runs.
         package var fingerprint: UInt64
-        package var coverage: Coverage
+        package var coverage: SimulationCoverage
         /// The most recent events, if the run was recorded.
         package var transcript: [String]
     }
 
-    let plan: Plan
+    let plan: SimulationPlan
     var random: RandomSource
     /// The true time, in nanoseconds since the start of the simulation.
     var time: UInt64 = 0
     var queue = EventQueue<Event>()
     var nodes: [SimulatedNode]
     var network: SimulatedNetwork
-    var clients: Clients
-    var invariants = Invariants()
-    var trace: Trace
-    var coverage = Coverage()
+    var clients: SimulatedClients
+    var invariants = InvariantChecker()
+    var trace: SimulationTrace
+    var coverage = SimulationCoverage()
     var isFaulty = true
 
-    package init(_ plan: Plan, recording: Bool = false) {
+    package init(_ plan: SimulationPlan, recording: Bool = false) {
         self.plan = plan
         random = RandomSource(seed: plan.seed ^ 0x5EED)
         let founders = Membership(voters: (1...UInt64(plan.nodes)).map { NodeID($0) })
@@ -63,16 +63,16 @@ package struct Simulation {
             nodes.append(SimulatedNode(id: NodeID(number), clock: clock, founders: founders, plan: plan))
         }
         network = SimulatedNetwork(nodes: plan.nodes)
-        clients = Clients(keys: plan.keys)
-        trace = Trace(isRecording: recording)
+        clients = SimulatedClients(keys: plan.keys)
+        trace = SimulationTrace(isRecording: recording)
     }
 
     /// Runs the plan for a seed. If the run fails, it is repeated to record a transcript.
     package static func outcome(ofSeed seed: UInt64) -> Outcome {
-        var simulation = Simulation(Plan(seed: seed))
+        var simulation = Simulation(SimulationPlan(seed: seed))
         let outcome = simulation.run()
         guard outcome.violation != nil else { return outcome }
-        var recorded = Simulation(Plan(seed: seed), recording: true)
+        var recorded = Simulation(SimulationPlan(seed: seed), recording: true)
         return recorded.run()
     }
 

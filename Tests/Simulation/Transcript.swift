@@ -1,7 +1,7 @@
 import Raft
 
 /// Formats messages as one-line summaries for transcripts.
-extension Message {
+extension RaftMessage {
     package var brief: String {
         switch self {
         case .preVoteRequest(let request): "preVote? t\(request.term) last \(request.last)"
@@ -30,7 +30,7 @@ extension Message {
     }
 }
 
-extension Entry {
+extension LogEntry {
     fileprivate var brief: String {
         switch payload {
         case .noop: "\(position) no-op"
@@ -51,6 +51,6 @@ extension AppendReply.Outcome {
     }
 }
 
-extension ContactAge {
+extension LeaderContactAge {
     fileprivate var brief: String { "contact \(age) ago in t\(term.map(\.description) ?? "?")" }
 }

@@ -12,7 +12,7 @@ import Testing
 
     @Test(arguments: 1...shards)
     func everySeedKeepsTheInvariants(shard: UInt64) {
-        var coverage = Coverage()
+        var coverage = SimulationCoverage()
         for seed in stride(from: shard, through: Self.seeds, by: Int(Self.shards)) {
             let outcome = Simulation.outcome(ofSeed: seed)
             coverage += outcome.coverage
@@ -25,7 +25,7 @@ import Testing
 
     /// Guards against a simulation that passes only because it exercises nothing.
     @Test func seedsCoverWhatTheyAreMeantTo() {
-        var coverage = Coverage()
+        var coverage = SimulationCoverage()
         for seed in UInt64(1)...20 { coverage += Simulation.outcome(ofSeed: seed).coverage }
         #expect(coverage[.elections] > 20 && coverage[.transfers] > 2 && coverage.faultCount > 200)
         #expect(coverage[.processCrashes] > 5 && coverage[.powerLosses] > 5 && coverage[.interruptedStarts] > 2)
@@ -39,8 +39,8 @@ import Testing
 
     @Test func twoRunsOfASeedAreTheSame() {
         for seed in UInt64(1)...4 {
-            var first = Simulation(Plan(seed: seed), recording: true)
-            var second = Simulation(Plan(seed: seed), recording: true)
+            var first = Simulation(SimulationPlan(seed: seed), recording: true)
+            var second = Simulation(SimulationPlan(seed: seed), recording: true)
             let (one, other) = (first.run(), second.run())
             #expect(one.fingerprint == other.fingerprint, "seed \(seed)")
             #expect(one.transcript == other.transcript, "seed \(seed)")

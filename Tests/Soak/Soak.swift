@@ -9,7 +9,7 @@ enum Soak {
     static func main() {
         let options = Options(CommandLine.arguments.dropFirst())
         let begin = Instant.now()
-        var coverage = Coverage()
+        var coverage = SimulationCoverage()
         var done: UInt64 = 0
         while done < options.seeds && (Instant.now() - begin).seconds < options.seconds {
             let outcome = Simulation.outcome(ofSeed: options.first + done)

@@ -139,7 +139,7 @@ extension SpreadSimulation {
             .succeed(position, boot: nodes[position].boot, goesOn ? continuation : nil), at: time + gap)
     }
 
-    mutating func succeed(_ position: Int, _ boot: Int, _ continuation: Continuation?) {
+    mutating func succeed(_ position: Int, _ boot: Int, _ continuation: RaftResumeState?) {
         guard nodes[position].boot == boot, nodes[position].process == .isReplaced else { return }
         nodes[position].succeed(
             seed: random.next(), knowing: known(position), continuing: continuation, at: time)
@@ -157,7 +157,7 @@ extension SpreadSimulation {
         let isMember = status.membership.contains(id)
         let isNew = nodes[victim].durable.entries.isEmpty && nodes[victim].durable.snapshot == nil && victim >= founders
         guard isMember ? status.membership.voters.count > 3 : isNew else { return }
-        do throws(MembershipRefusal) {
+        do throws(MembershipChangeError) {
             try nodes[leader].core.changeMembership(isMember ? .remove(id) : .addVoter(id), at: now(leader))
             count(isMember ? "removals" : "additions")
             trace("node \(id) is \(isMember ? "removed" : "added")")

@@ -3,12 +3,12 @@ import Raft
 import VirtualIP
 
 /// A simulated kernel gate that keeps each address open until its expiry time, regardless of what the processes do.
-final class GatedMachine: VirtualIPProvider {
+final class SimulatedGate: VirtualIPProvider {
     private(set) var ends: [IPAddress: Instant] = [:]
     /// If true, releasing an address that is held fails.
     var isJammed = false
 
-    var fence: Fence { .kernel }
+    var fence: AddressFence { .kernel }
     var hasCarrier: Bool { true }
     func configure(addresses: [IPAddress], ports: [UInt16]) {}
     func claim(_ address: IPAddress, until end: Instant) { ends[address] = end }
@@ -17,7 +17,7 @@ final class GatedMachine: VirtualIPProvider {
         return true
     }
     func announce(_ address: IPAddress) {}
-    func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) {}
+    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
     func release(_ address: IPAddress) throws(VirtualIPError) {
         if isJammed && ends[address] != nil { throw VirtualIPError("jammed", cure: "wait") }
         ends[address] = nil
@@ -28,7 +28,7 @@ final class GatedMachine: VirtualIPProvider {
 
 /// A simulated gateway node, including the state that outlives its process.
 struct SpreadNode {
-    enum Process: Equatable {
+    enum ProcessState: Equatable {
         case none, runs, stopped
         /// The old process has stopped consensus permanently, and the new one has not started it yet.
         case isReplaced
@@ -40,11 +40,11 @@ struct SpreadNode {
     private let rate: UInt64
 
     var core: Raft
-    private(set) var loans = Loans()
-    private var spreading = Spreading(calm: SpreadSimulation.calm)
-    private var machine = GatedMachine()
+    private(set) var loans = AddressLoanTable()
+    private var spreading = AddressSpreader(calm: SpreadSimulation.calm)
+    private var machine = SimulatedGate()
     /// The gates of crashed processes whose guards did not remove the addresses. These stay open until they expire.
-    private var remains: [GatedMachine] = []
+    private var remains: [SimulatedGate] = []
     private var keeper: VirtualIPManager?
     private(set) var durable: RecoveredState
     private var deserted: Set<IPAddress> = []
@@ -59,7 +59,7 @@ struct SpreadNode {
     /// The term of a surrendered lease that cannot be reported as released until all addresses are removed.
     private var surrendered: Term?
     private let addresses: [IPAddress]
-    var process = Process.none
+    var process = ProcessState.none
     var pauses = false
     /// The time since which the node has been unable to hold addresses, or nil if it can hold them.
     var unableSince: UInt64?
@@ -76,7 +76,7 @@ struct SpreadNode {
         clockStart = start
         self.rate = rate
         durable = RecoveredState(foundingMembership: founders)
-        core = Raft(Settings(id: id, timing: SpreadSimulation.timing, seed: 0), recovered: durable, at: .zero)
+        core = Raft(RaftSettings(id: id, timing: SpreadSimulation.timing, seed: 0), recovered: durable, at: .zero)
     }
 
     var isUp: Bool { process == .runs || process == .stopped }
@@ -97,33 +97,33 @@ struct SpreadNode {
     // MARK: Processes
 
     /// Starts a new process. `initialLoans` is the state in the snapshot on disk.
-    mutating func start(seed: UInt64, knowing known: Loans, at time: UInt64) {
+    mutating func start(seed: UInt64, knowing known: AddressLoanTable, at time: UInt64) {
         // The new process's guard removes any addresses that an earlier process left.
         remains = []
-        machine = GatedMachine()
+        machine = SimulatedGate()
         keeper = VirtualIPManager(provider: machine)
         keeper?.configure(addresses: addresses, ports: [])
         begin(seed: seed, knowing: known, continuing: nil, at: time)
     }
 
     /// Starts a process that replaces the previous one and keeps its guard.
-    mutating func succeed(seed: UInt64, knowing known: Loans, continuing: Continuation?, at time: UInt64) {
+    mutating func succeed(seed: UInt64, knowing known: AddressLoanTable, continuing: RaftResumeState?, at time: UInt64) {
         begin(seed: seed, knowing: known, continuing: continuing, at: time)
         if continuing != nil { self.seed = core.status.lending.boot }
     }
 
-    private mutating func begin(seed: UInt64, knowing known: Loans, continuing: Continuation?, at time: UInt64) {
+    private mutating func begin(seed: UInt64, knowing known: AddressLoanTable, continuing: RaftResumeState?, at time: UInt64) {
         self.seed = seed
         boot += 1
         process = .runs
         pauses = false
         unable = [:]
         loans = known
-        spreading = Spreading(calm: SpreadSimulation.calm)
+        spreading = AddressSpreader(calm: SpreadSimulation.calm)
         deserted = []
         surrendered = nil
         core = Raft(
-            Settings(id: id, timing: SpreadSimulation.timing, limits: SpreadSimulation.limits, seed: seed),
+            RaftSettings(id: id, timing: SpreadSimulation.timing, limits: SpreadSimulation.limits, seed: seed),
             recovered: durable, continuing: continuing, at: now(at: time))
         if let snapshot = durable.snapshot { core.applied(through: snapshot.index, at: now(at: time)) }
     }
@@ -143,7 +143,7 @@ struct SpreadNode {
 
     /// Simulates the death of the guard as well: the kernel keeps the addresses open until they expire.
     mutating func orphan() {
-        let left = GatedMachine()
+        let left = SimulatedGate()
         for (address, end) in machine.ends { left.claim(address, until: end) }
         remains.append(left)
         machine.clear()
@@ -171,17 +171,17 @@ struct SpreadNode {
         }
     }
 
-    mutating func keep(_ snapshot: Snapshot, at time: UInt64) {
+    mutating func keep(_ snapshot: RaftSnapshot, at time: UInt64) {
         durable.snapshot = snapshot
         durable.entries.removeAll { $0.index <= snapshot.index }
         core.snapshotTaken(snapshot, at: now(at: time))
     }
 
-    mutating func apply(_ change: LoanChange, appendedIn term: Term) {
+    mutating func apply(_ change: AddressLoanChange, appendedIn term: Term) {
         if change.term == term { _ = loans.apply(change) }
     }
 
-    mutating func restore(_ state: Loans) { loans = state }
+    mutating func restore(_ state: AddressLoanTable) { loans = state }
 
     // MARK: Turns
 
@@ -200,11 +200,11 @@ struct SpreadNode {
     }
 
     /// Does the host's work at the end of a turn and returns the loan changes to propose.
-    mutating func turn(at time: UInt64) -> [LoanChange] {
+    mutating func turn(at time: UInt64) -> [AddressLoanChange] {
         let now = now(at: time)
         guard let keeper else { return [] }
         let plan = spreading.turn(
-            Spreading.Conditions(
+            AddressSpreader.Conditions(
                 now: now, raft: core.status, addresses: addresses, isSpread: true, loans: loans.all,
                 occupied: keeper.occupied, deserted: deserted, isAble: unableSince == nil, pauses: pauses))
         let turn = keeper.turn(now: now, lease: plan.lease, share: plan.share)

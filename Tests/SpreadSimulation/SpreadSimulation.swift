@@ -6,14 +6,14 @@ import VirtualIP
 /// spreading logic and address manager over a simulated network, disks, clocks, guards and kernel gates. Nodes crash,
 /// pause, are partitioned, upgraded, added and removed, and take snapshots.
 package struct SpreadSimulation {
-    static let timing: Timing = {
-        var timing = Timing.lan
+    static let timing: RaftTiming = {
+        var timing = RaftTiming.lan
         timing.pause = .milliseconds(160)
         return timing
     }()
     /// Retains so few log entries that a node that was down needs a snapshot.
-    static let limits: Limits = {
-        var limits = Limits()
+    static let limits: RaftLimits = {
+        var limits = RaftLimits()
         limits.retainedEntries = 2
         return limits
     }()
@@ -24,23 +24,23 @@ package struct SpreadSimulation {
     private static let snapshotEvery: UInt64 = 12
 
     enum Event {
-        case deliver(Envelope, from: Int, sentAt: UInt64)
+        case deliver(OutgoingMessage, from: Int, sentAt: UInt64)
         case wake(Int, boot: Int, number: Int)
         case written(Int, boot: Int, WriteTicket)
         case released(Int, seed: UInt64, Lease?, isBorrowed: Bool)
-        case notice(to: Int, about: Int, Notice)
+        case notice(to: Int, about: Int, GuardNotice)
         case start(Int)
         case resume(Int)
         case unjam(Int)
         case enable(Int)
         case replace(Int, boot: Int)
-        case succeed(Int, boot: Int, Continuation?)
+        case succeed(Int, boot: Int, RaftResumeState?)
         case fault
         case heal
     }
 
     /// The notice that the guard of a crashed process sends to the other nodes.
-    enum Notice {
+    enum GuardNotice {
         case leader(Term)
         case borrower(boot: UInt64)
     }
@@ -58,8 +58,8 @@ package struct SpreadSimulation {
     var isFaulty = true
     /// The proposed loan changes. A log entry contains only an index into this array, and a snapshot only an index into
     /// `states`.
-    private var changes: [LoanChange] = []
-    private var states: [Loans] = []
+    private var changes: [AddressLoanChange] = []
+    private var states: [AddressLoanTable] = []
     private let lost: Int
     private let delay: ClosedRange<UInt64>
     let faultGap: ClosedRange<UInt64>
@@ -193,14 +193,14 @@ package struct SpreadSimulation {
     }
 
     /// Records that a heartbeat reply has told the leader that its sender cannot hold addresses.
-    private mutating func noteInability(of sender: Int, at leader: Int, _ message: Message, _ sentAt: UInt64) {
+    private mutating func noteInability(of sender: Int, at leader: Int, _ message: RaftMessage, _ sentAt: UInt64) {
         guard case .heartbeatReply(let reply) = message, reply.term == nodes[leader].core.term,
             let since = nodes[sender].unableSince, sentAt >= since
         else { return }
         nodes[leader].unable[nodes[sender].id] = reply.term
     }
 
-    private mutating func checkAbility(_ change: LoanChange, by leader: Int) {
+    private mutating func checkAbility(_ change: AddressLoanChange, by leader: Int) {
         guard case .lent(let node) = change.to, nodes[leader].unable[node] == change.term else { return }
         violation = "\(change.address) is lent to node \(node), which said that it can hold nothing"
     }
@@ -287,8 +287,8 @@ package struct SpreadSimulation {
     }
 
     /// Returns the loans in the node's snapshot, which a new process knows before it replays its log.
-    func known(_ position: Int) -> Loans {
-        nodes[position].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? Loans()
+    func known(_ position: Int) -> AddressLoanTable {
+        nodes[position].durable.snapshot.map { states[Self.number(of: $0.state)] } ?? AddressLoanTable()
     }
 
     private static func bytes(of number: Int) -> [UInt8] {
@@ -297,7 +297,7 @@ package struct SpreadSimulation {
 
     private static func number(of bytes: [UInt8]) -> Int { bytes.reversed().reduce(0) { $0 << 8 | Int($1) } }
 
-    private mutating func send(_ envelope: Envelope, from sender: Int) {
+    private mutating func send(_ envelope: OutgoingMessage, from sender: Int) {
         let receiver = Int(envelope.to.number) - 1
         guard !cuts.contains(sender * 8 + receiver), !(isFaulty && chance(lost)) else { return }
         let range = isFaulty ? delay : 50_000...200_000

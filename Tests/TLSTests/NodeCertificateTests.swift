@@ -7,7 +7,7 @@ import Testing
 @Suite
 struct NodeCertificateTests {
     /// A temporary directory with the CA certificate and the certificate and key of node 1.
-    private final class Directory {
+    private final class CertificateDirectory {
         let path: String
         let authority: CertificateAuthority
 
@@ -30,13 +30,13 @@ struct NodeCertificateTests {
 
         func issue(node: UInt64 = 1, days: Int) throws {
             let (certificate, key) = try authority.issue(
-                for: NodeName(cluster: "shop", node: node), hosts: [], days: days)
+                for: CertificateNodeName(cluster: "shop", node: node), hosts: [], days: days)
             try replaceFile(files.certificate, with: certificate.text)
             try replaceFile(files.key, with: key.text)
         }
 
         func load(node: UInt64 = 1) throws -> NodeCertificate {
-            try NodeCertificate(files, name: NodeName(cluster: "shop", node: node), at: .zero)
+            try NodeCertificate(files, name: CertificateNodeName(cluster: "shop", node: node), at: .zero)
         }
 
         func reason(node: UInt64 = 1) -> String {
@@ -46,7 +46,7 @@ struct NodeCertificateTests {
     }
 
     @Test func goodFilesAreTaken() throws {
-        let directory = try Directory()
+        let directory = try CertificateDirectory()
         let certificate = try directory.load()
         let now = time(nil)
         #expect(abs(certificate.expirySeconds - (now + 5 * 86_400)) < 100)
@@ -56,7 +56,7 @@ struct NodeCertificateTests {
     }
 
     @Test func eachFaultIsNamedWithItsFile() throws {
-        let directory = try Directory()
+        let directory = try CertificateDirectory()
         let files = directory.files
         #expect(directory.reason(node: 2).contains("it is for gwnode://shop/node/1; this is node 2 of cluster 'shop'"))
 
@@ -79,7 +79,7 @@ struct NodeCertificateTests {
     }
 
     @Test func renewedFilesAreTakenAndBrokenOnesAreNot() throws {
-        let directory = try Directory()
+        let directory = try CertificateDirectory()
         let certificate = try directory.load()
         let first = certificate.context(at: .zero)
         #expect(certificate.context(at: .zero + .seconds(2)) === first)

@@ -4,9 +4,9 @@ import Posix
 /// Polls `condition` and returns its first non-nil result, or nil on timeout.
 ///
 /// A slow condition is polled less often, because it takes CPU time from the work that it waits for.
-package func eventually<Answer>(
-    within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () throws -> Answer?
-) rethrows -> Answer? {
+package func eventually<Value>(
+    within limit: Nanoseconds = .seconds(60), every pauseMilliseconds: Int32 = 5, _ condition: () throws -> Value?
+) rethrows -> Value? {
     let deadline = Instant.now() + limit
     while true {
         let asked = Instant.now()

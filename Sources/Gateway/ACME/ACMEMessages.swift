@@ -5,14 +5,14 @@ import TLS
 /// The JSON objects that an ACME client and server exchange (RFC 8555 section 7).
 enum ACMEMessages {
     struct Directory: Decodable {
-        struct Terms: Decodable {
+        struct Metadata: Decodable {
             var externalAccountRequired: Bool?
         }
 
         var newNonce: String
         var newAccount: String
         var newOrder: String
-        var meta: Terms?
+        var meta: Metadata?
     }
 
     enum Status: String, Decodable {
@@ -43,7 +43,7 @@ enum ACMEMessages {
     struct NewAccount: Encodable {
         var termsOfServiceAgreed = true
         var contact: [String]?
-        var externalAccountBinding: SignedMessage?
+        var externalAccountBinding: FlattenedJWS?
     }
 
     struct NewOrder: Encodable {
@@ -55,7 +55,7 @@ enum ACMEMessages {
         var identifiers: [Identifier]
     }
 
-    struct Finalization: Encodable {
+    struct FinalizeRequest: Encodable {
         var csr: String
     }
 

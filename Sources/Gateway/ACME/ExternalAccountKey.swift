@@ -5,14 +5,14 @@ import TLS
 package enum ExternalAccountKey {
     private static let limit = 4096
 
-    package static func read(_ path: String) throws(TLSFailure) -> [UInt8] {
+    package static func read(_ path: String) throws(TLSError) -> [UInt8] {
         let text: [UInt8]
         do throws(SystemError) { text = try readFile(path, limit: limit) } catch {
-            throw TLSFailure("\(error); \(error.cure)")
+            throw TLSError("\(error); \(error.cure)")
         }
         let letters = text.filter { !" \r\n\t=".utf8.contains($0) }
         guard !letters.isEmpty, let key = Base64.url.decode(letters) else {
-            throw TLSFailure("\(path): not a Base64url-encoded key")
+            throw TLSError("\(path): not a Base64url-encoded key")
         }
         return key
     }

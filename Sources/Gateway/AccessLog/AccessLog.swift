@@ -10,7 +10,7 @@ final class AccessLog: Sendable {
     private static let reportPause = Nanoseconds.seconds(10)
 
     let queues: [AccessLogQueue]
-    private let signal: AccessLogSignal
+    private let signal: AccessLogWakeup
     private let options: AccessLogOptions
     private let isReopenWanted = Atomic<Bool>(false)
     private let isStopping = Atomic<Bool>(false)
@@ -20,7 +20,7 @@ final class AccessLog: Sendable {
 
     init(_ options: AccessLogOptions, workers: Int) throws(SystemError) {
         self.options = options
-        let signal = try AccessLogSignal()
+        let signal = try AccessLogWakeup()
         self.signal = signal
         queues = (0..<workers).map { _ in AccessLogQueue(capacity: options.queueBytes, signal: signal) }
         let file = try AccessLogFile(options.destination)
@@ -104,7 +104,7 @@ final class AccessLog: Sendable {
                 || isReopenWanted.load(ordering: .sequentiallyConsistent)
             if !hasNews { _ = poll(&waiting, 1, -1) }
         } else {
-            _ = poll(&waiting, 1, AccessLogSignal.pauseMilliseconds)
+            _ = poll(&waiting, 1, AccessLogWakeup.pauseMilliseconds)
         }
         signal.awake()
     }

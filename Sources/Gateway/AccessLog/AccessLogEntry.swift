@@ -20,7 +20,7 @@ struct AccessLogEntry {
     /// all bytes sent to the client.
     var bytes: UInt64 = 0
     /// The reason why the client did not get a complete response from a backend.
-    var failure: ExchangeAnswer?
+    var failure: LocalResponse?
     var isHedged = false
     /// The backend that responded, or else the backend of the last attempt. Nil if no backend was tried.
     var backend: SocketAddress?
@@ -58,7 +58,7 @@ struct AccessLogEntry {
     /// receive.
     mutating func take(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ trace: RequestTrace, _ format: AccessLogFormat, _ parts: AccessLogParts
+        _ trace: RequestTrace, _ format: AccessLogFormat, _ parts: AccessLogCaptureSet
     ) {
         // Rebuild the request line from its parsed parts, starting with the end offset of the request target.
         let target = head.hasQuery ? head.query.end : head.isAsterisk ? head.methodName.end + 2 : head.path.end
@@ -104,8 +104,8 @@ struct AccessLogEntry {
         }
     }
 
-    private mutating func piece(_ number: TraceNumber) -> Range<Int> {
-        var output = HeadOutput(UnsafeMutableRawBufferPointer(start: base + end, count: AccessLogEntry.identityLimit))
+    private mutating func piece(_ number: TraceID) -> Range<Int> {
+        var output = HeadWriter(UnsafeMutableRawBufferPointer(start: base + end, count: AccessLogEntry.identityLimit))
         output.write(number)
         let start = end
         end += output.count ?? 0
@@ -130,9 +130,9 @@ struct AccessLogEntry {
         for index in 0..<head.fieldCount {
             let field = fields[index]
             if field.known != .unknown { continue }
-            if referer.isEmpty, Scan.matches(bytes, field.name, "referer") {
+            if referer.isEmpty, ByteScanner.matches(bytes, field.name, "referer") {
                 referer = piece(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
-            } else if agent.isEmpty, Scan.matches(bytes, field.name, "user-agent") {
+            } else if agent.isEmpty, ByteScanner.matches(bytes, field.name, "user-agent") {
                 agent = piece(field.value.range, of: source, format, AccessLogEntry.fieldLimit)
             }
         }
@@ -149,7 +149,7 @@ struct AccessLogEntry {
     private mutating func add(
         _ range: Range<Int>, of source: UnsafeRawBufferPointer, _ format: AccessLogFormat, _ limit: Int
     ) {
-        end += AccessLogText.write(
+        end += AccessLogEscaper.write(
             UnsafeRawBufferPointer(rebasing: source[range]), as: format,
             into: UnsafeMutableRawBufferPointer(start: base + end, count: limit))
     }

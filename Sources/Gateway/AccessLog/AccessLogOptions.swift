@@ -12,7 +12,7 @@ package struct AccessLogOptions: Equatable, Sendable {
     package var queueBytes: Int
 
     package init(destination: Destination, content: AccessLogContent, queueBytes: Int = 1 << 20) {
-        precondition(queueBytes >= AccessLogLine.maximumBytes && queueBytes & (queueBytes - 1) == 0)
+        precondition(queueBytes >= AccessLogFormatter.maximumBytes && queueBytes & (queueBytes - 1) == 0)
         self.destination = destination
         self.content = content
         self.queueBytes = queueBytes
@@ -46,12 +46,12 @@ package enum AccessLogField: String, Hashable, Sendable, CaseIterable {
 }
 
 /// The optional parts of a request that an access log entry must capture for the configured format.
-struct AccessLogParts: OptionSet {
+struct AccessLogCaptureSet: OptionSet {
     let rawValue: UInt8
-    static let host = AccessLogParts(rawValue: 1 << 0)
-    static let refererAndAgent = AccessLogParts(rawValue: 1 << 1)
-    static let identity = AccessLogParts(rawValue: 1 << 2)
-    static let consumer = AccessLogParts(rawValue: 1 << 3)
+    static let host = AccessLogCaptureSet(rawValue: 1 << 0)
+    static let refererAndAgent = AccessLogCaptureSet(rawValue: 1 << 1)
+    static let identity = AccessLogCaptureSet(rawValue: 1 << 2)
+    static let consumer = AccessLogCaptureSet(rawValue: 1 << 3)
 
     init(rawValue: UInt8) { self.rawValue = rawValue }
 

@@ -10,9 +10,9 @@ final class AccessLogQueue: @unchecked Sendable {
     private let head = Atomic<Int>(0)
     private let tail = Atomic<Int>(0)
     private let droppedLines = Atomic<UInt64>(0)
-    private let signal: AccessLogSignal
+    private let signal: AccessLogWakeup
 
-    init(capacity: Int, signal: AccessLogSignal) {
+    init(capacity: Int, signal: AccessLogWakeup) {
         self.capacity = capacity
         self.signal = signal
         base = .allocate(byteCount: capacity, alignment: 64)
@@ -61,7 +61,7 @@ final class AccessLogQueue: @unchecked Sendable {
 
 /// Wakes the access log's writer thread. While lines keep arriving, the writer polls every `batchIntervalMilliseconds`
 /// instead, so that a busy worker does not make a system call per line.
-final class AccessLogSignal: Sendable {
+final class AccessLogWakeup: Sendable {
     /// How long the log writer waits between two batches while lines keep arriving.
     static let pauseMilliseconds: Int32 = 20
 

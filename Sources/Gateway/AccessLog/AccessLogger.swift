@@ -4,15 +4,15 @@ import Posix
 /// flight reaches a new peak.
 struct AccessLogger: ~Copyable {
     private let content: AccessLogContent
-    private let parts: AccessLogParts
+    private let parts: AccessLogCaptureSet
     /// Samples the successful requests that are logged.
     private var random: RandomSource
     /// The queue to the writer thread, or nil if access logging is disabled.
     private let queue: AccessLogQueue?
     private var free: [UnsafeMutablePointer<AccessLogEntry>] = []
     private let buffer = UnsafeMutableRawBufferPointer.allocate(
-        byteCount: AccessLogLine.maximumBytes, alignment: 64)
-    private var stamp: AccessLogStamp
+        byteCount: AccessLogFormatter.maximumBytes, alignment: 64)
+    private var stamp: AccessLogTimestamp
     private var stampUntil = Instant.zero
 
     private static let spareEntries = 1024
@@ -20,9 +20,9 @@ struct AccessLogger: ~Copyable {
     init(_ queue: AccessLogQueue?, _ content: AccessLogContent, seed: UInt64) {
         self.queue = queue
         self.content = content
-        parts = AccessLogParts(content)
+        parts = AccessLogCaptureSet(content)
         random = RandomSource(seed: seed)
-        stamp = AccessLogStamp(.now(), content.format)
+        stamp = AccessLogTimestamp(.now(), content.format)
         if queue != nil { free.reserveCapacity(AccessLogger.spareEntries) }
     }
 
@@ -72,10 +72,10 @@ struct AccessLogger: ~Copyable {
         _ entry: UnsafeMutablePointer<AccessLogEntry>, client: IPAddress, now: Instant
     ) {
         if now >= stampUntil {
-            stamp = AccessLogStamp(.now(), content.format)
+            stamp = AccessLogTimestamp(.now(), content.format)
             stampUntil = now + .seconds(1)
         }
-        let line = AccessLogLine.write(
+        let line = AccessLogFormatter.write(
             entry.pointee, client: client, duration: now - entry.pointee.startedAt, stamp, content, into: buffer)
         queue?.put(line)
     }

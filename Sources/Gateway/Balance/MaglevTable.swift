@@ -23,7 +23,7 @@ package enum MaglevTable {
         let size = size(choices: order.count)
         let unset = UInt16.max
         var table = [UInt16](repeating: unset, count: size)
-        var walks = keys.map { Walk(key: $0, size: size) }
+        var walks = keys.map { Permutation(key: $0, size: size) }
         var credit = [Int](repeating: 0, count: keys.count)
         var free = size
         while free > 0 {
@@ -43,7 +43,7 @@ package enum MaglevTable {
 
     /// The order in which one backend claims table slots: offset + k × skip. The sequence visits every slot because the
     /// table size is prime.
-    private struct Walk {
+    private struct Permutation {
         private var slot: Int
         private let skip: Int
         private let size: Int

@@ -30,9 +30,9 @@ extension Schema where Value == ACMESettings.ExternalAccount {
 extension Schema where Value == String {
     fileprivate static var accountID: Schema {
         let noun = "a key identifier of 1 to 256 visible characters"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard 1...256 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 }) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a key identifier", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a key identifier", right: "use \(noun)")
             }
             return text
         }
@@ -40,20 +40,20 @@ extension Schema where Value == String {
 
     fileprivate static var emailAddress: Schema {
         let noun = "an email address such as \"ops@example.org\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let parts = text.split(separator: "@", omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[0].isEmpty, isHostName(parts[1]), text.utf8.count <= 254,
                 text.utf8.allSatisfy({ 0x21...0x7e ~= $0 && !"?,<>\"".utf8.contains($0) })
-            else { throw TextFault(wrong: "\(quoted(text)) is not an email address", right: "use \(noun)") }
+            else { throw SchemaValueError(wrong: "\(quoted(text)) is not an email address", right: "use \(noun)") }
             return text
         }
     }
 
     fileprivate static var directoryAddress: Schema {
         let noun = "a URL such as \"https://acme.example.org/directory\""
-        return text(noun) { text throws(TextFault) in
-            guard text.utf8.count <= 1024, let address = WebAddress(text), address.isSecure else {
-                throw TextFault(wrong: "\(quoted(text)) is not an https URL", right: "use \(noun)")
+        return text(noun) { text throws(SchemaValueError) in
+            guard text.utf8.count <= 1024, let address = HTTPURL(text), address.isSecure else {
+                throw SchemaValueError(wrong: "\(quoted(text)) is not an https URL", right: "use \(noun)")
             }
             return "\(address)"
         }
@@ -61,11 +61,11 @@ extension Schema where Value == String {
 
     fileprivate static var certificateName: Schema {
         let noun = "a host name such as \"shop.example.org\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let name = text.lowercased()
             guard isHostName(name[...]), name.contains("."), !name.contains("_") else {
                 let isWildcard = name.hasPrefix("*.")
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(text)) is \(isWildcard ? "a wildcard" : "not a host name")",
                     right: isWildcard ? "list wildcard certificate files in certificates" : "use \(noun)")
             }

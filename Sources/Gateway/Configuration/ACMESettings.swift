@@ -37,7 +37,7 @@ package struct ACMESettings: Equatable, Sendable {
 }
 
 /// A host name for which the cluster obtains a certificate, together with the ACME server that issues it.
-package struct ManagedName: Sendable {
+package struct ACMEManagedName: Sendable {
     package var name: String
     package var directory: String
     package var settings: ACMESettings
@@ -54,14 +54,14 @@ extension GatewayConfiguration {
     /// first listener's settings apply.
     ///
     /// The default ACME server is public, so it is never asked for names that are not public.
-    package func managedNames() -> [ManagedName] {
+    package func managedNames() -> [ACMEManagedName] {
         var known: Set<String> = []
-        var managed: [ManagedName] = []
+        var managed: [ACMEManagedName] = []
         for listener in listeners {
             guard let settings = listener.tls?.acme else { continue }
             let directory = settings.directory ?? ACMESettings.standardDirectory
             for name in names(of: listener, settings) where known.insert(name).inserted {
-                managed.append(ManagedName(name: name, directory: directory, settings: settings))
+                managed.append(ACMEManagedName(name: name, directory: directory, settings: settings))
             }
         }
         return Array(managed.prefix(ManagedCertificates.Limit.names))

@@ -1,5 +1,5 @@
 /// The values of the access log's `to` key.
-private enum AccessLogWord: String, CaseIterable {
+private enum AccessLogDestinationKind: String, CaseIterable {
     case off
     case stdout
     case file
@@ -7,7 +7,7 @@ private enum AccessLogWord: String, CaseIterable {
 
 extension Schema where Value == AccessLogOptions? {
     static let accessLog = tagged(
-        "to", default: nil as AccessLogWord?, write: { _ in "{ to: \"off\" }" }
+        "to", default: nil as AccessLogDestinationKind?, write: { _ in "{ to: \"off\" }" }
     ) { word in
         switch word {
         case .off: object(to, make: { _ in nil })
@@ -40,26 +40,26 @@ extension Schema where Value == AccessLogOptions? {
             wrong: "works only with the format \"json\"", right: "use format: \"json\", or remove it")
     }
 
-    private static var to: Field<AccessLogWord> {
+    private static var to: SchemaField<AccessLogDestinationKind> {
         .required(
             "to", .choice,
             "Destination of the access log. After rotating a log file, send SIGUSR1 to make gwnode reopen it."
         )
     }
 
-    private static var format: Field<AccessLogFormat> {
+    private static var format: SchemaField<AccessLogFormat> {
         .optional(
             "format", .choice, default: .combined,
             "Log format: \"common\" and \"combined\" as in Apache and nginx, or \"json\".")
     }
 
-    private static var fields: Field<[AccessLogField]> {
+    private static var fields: SchemaField<[AccessLogField]> {
         .optional(
             "fields", .array(of: .choice.distinct { $0.rawValue }, count: 1...AccessLogField.allCases.count),
             default: AccessLogField.allCases, "Fields to log with the \"json\" format, in this order.")
     }
 
-    private static var successPercent: Field<Int> {
+    private static var successPercent: SchemaField<Int> {
         .optional(
             "successPercent", .integer(0...100), default: 100,
             "Percentage of successful requests (status below 400) to log, sampled at random. "

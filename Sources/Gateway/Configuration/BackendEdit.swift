@@ -9,7 +9,7 @@ package enum BackendEdit: Sendable {
 
     package static let weights = 1...1000
 
-    package enum Refusal: Error, Equatable, Sendable {
+    package enum EditError: Error, Equatable, Sendable {
         case unknownUpstream(String, known: [String])
         case unknownBackend(BackendKey, known: [String])
         /// The text cannot be parsed as a gateway file with backend lists.
@@ -24,8 +24,8 @@ package enum BackendEdit: Sendable {
 
     /// Returns the edited source text, or nil if the text already matches the edit. The caller must validate the result
     /// as a gateway file.
-    package func applied(to source: String) throws(Refusal) -> String? {
-        let text = BackendText(source)
+    package func applied(to source: String) throws(EditError) -> String? {
+        let text = BackendListEditor(source)
         let list = try text.backends(of: backend.upstream)
         switch self {
         case .put(let backend, let weight):
@@ -52,7 +52,7 @@ package enum BackendEdit: Sendable {
 }
 
 /// Locates the backend lists in the source text of a gateway file and computes edits to them.
-private struct BackendText {
+private struct BackendListEditor {
     struct List {
         var range: Range<Int>
         var elements: [Element]
@@ -67,7 +67,7 @@ private struct BackendText {
 
     init(_ source: String) { bytes = Array(source.utf8) }
 
-    func backends(of upstream: String) throws(BackendEdit.Refusal) -> List {
+    func backends(of upstream: String) throws(BackendEdit.EditError) -> List {
         guard let root = try? JSON5Parser.parse(bytes), let upstreams = root["upstreams"]?.elements else {
             throw .unreadable
         }
@@ -78,7 +78,7 @@ private struct BackendText {
         return List(range: list.range, elements: try elements.map(Self.element))
     }
 
-    private static func element(_ value: JSON5Value) throws(BackendEdit.Refusal) -> Element {
+    private static func element(_ value: JSON5Value) throws(BackendEdit.EditError) -> Element {
         guard let address = value.string ?? value["address"]?.string ?? value["service"]?.string else {
             throw .unreadable
         }

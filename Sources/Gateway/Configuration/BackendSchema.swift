@@ -3,11 +3,11 @@ import Posix
 /// One element of an upstream's `backends`: an IP address or a DNS name.
 enum BackendEntry: Sendable {
     case address(Backend)
-    case name(BackendName)
+    case name(BackendDNSName)
 }
 
 extension Upstream {
-    static func names(in entries: [BackendEntry]) -> [BackendName] {
+    static func names(in entries: [BackendEntry]) -> [BackendDNSName] {
         entries.compactMap { entry in
             guard case .name(let name) = entry else { return nil }
             return name
@@ -29,12 +29,12 @@ extension Schema where Value == BackendEntry {
     static let explicitlyWeightedBackend = entry(
         .required("weight", .weight, "\(weightDocumentation) Required unless service is set."))
 
-    private static func entry(_ weight: Field<Int>) -> Schema {
+    private static func entry(_ weight: SchemaField<Int>) -> Schema {
         let addressed = object(.address, weight, .backup, make: made)
-        let service = object(.service, .backup, make: { .name(BackendName(service: $0, isBackup: $1)) })
+        let service = object(.service, .backup, make: { .name(BackendDNSName(service: $0, isBackup: $1)) })
         // The reference documents both forms as a single object, although a service has no address and no weight.
         let fields = [
-            Field<HostPort>.address.shape, Field<String>.service.shape, weight.shape, Field<Bool>.backup.shape,
+            SchemaField<HostPort>.address.shape, SchemaField<String>.service.shape, weight.shape, SchemaField<Bool>.backup.shape,
         ].map { field in
             var field = field
             field.isRequired = false
@@ -50,7 +50,7 @@ extension Schema where Value == BackendEntry {
         if let address = place.numericAddress {
             return .address(Backend(address: address, weight: weight, isBackup: isBackup))
         }
-        return .name(BackendName(host: place.host, port: place.port, weight: weight, isBackup: isBackup))
+        return .name(BackendDNSName(host: place.host, port: place.port, weight: weight, isBackup: isBackup))
     }
 
     private static let weightDocumentation =
@@ -62,9 +62,9 @@ extension Schema where Value == HostPort {
     /// The schema of a backend address: an IP address or DNS name with a non-zero port.
     static var backendAddress: Schema {
         let noun = "an address and port such as \"192.0.2.10:8080\", \"[2001:db8::10]:8080\" or \"app.internal:8080\""
-        let place = text(noun) { text throws(TextFault) in
+        let place = text(noun) { text throws(SchemaValueError) in
             guard let place = HostPort(parsing: text) else {
-                throw TextFault(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
             }
             return place
         }
@@ -80,26 +80,26 @@ extension Schema where Value == String {
     /// The schema of an SRV service name (RFC 2782).
     fileprivate static var serviceName: Schema {
         let noun = "a service such as \"_http._tcp.app.internal\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let labels = text.split(separator: ".", omittingEmptySubsequences: false)
             guard labels.count > 2, labels[..<2].allSatisfy({ $0.hasPrefix("_") }), isHostName(text[...]) else {
-                throw TextFault(wrong: "\(quoted(text)) is not an SRV service name", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not an SRV service name", right: "use \(noun)")
             }
             return text.lowercased()
         }
     }
 }
 
-extension Field where Value == HostPort {
-    fileprivate static var address: Field {
+extension SchemaField where Value == HostPort {
+    fileprivate static var address: SchemaField {
         .required(
             "address", .backendAddress.distinct(),
             "IP address or DNS name of the backend, with its port. Each address of a DNS name becomes a backend.")
     }
 }
 
-extension Field where Value == String {
-    fileprivate static var service: Field {
+extension SchemaField where Value == String {
+    fileprivate static var service: SchemaField {
         .required(
             "service", .serviceName.distinct(),
             "SRV name to use instead of address. The SRV records supply the hosts, ports and weights. "
@@ -108,8 +108,8 @@ extension Field where Value == String {
     }
 }
 
-extension Field where Value == Bool {
-    fileprivate static var backup: Field {
+extension SchemaField where Value == Bool {
+    fileprivate static var backup: SchemaField {
         .optional("backup", .boolean, default: false, "Use this backend only if no regular backend is available.")
     }
 }

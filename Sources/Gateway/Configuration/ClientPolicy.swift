@@ -8,12 +8,12 @@ package struct ClientPolicy: Equatable, Sendable {
     /// `maximumTrustedProxies`.
     package var trustedProxies: [IPNetwork]
     /// The header in which trusted proxies pass the client's address.
-    package var forwardedField: ForwardedField
+    package var forwardedField: ClientAddressField
     package var halfClose: HalfClose
 
     package init(
         limits: ClientLimits = .standard, timeouts: ClientTimeouts = .standard, trustedProxies: [IPNetwork] = [],
-        forwardedField: ForwardedField = .xForwardedFor, halfClose: HalfClose = .abort
+        forwardedField: ClientAddressField = .xForwardedFor, halfClose: HalfClose = .abort
     ) {
         self.limits = limits
         self.timeouts = timeouts

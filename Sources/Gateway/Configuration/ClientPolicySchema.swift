@@ -8,7 +8,7 @@ extension Schema where Value == ClientPolicy {
             "trustedProxies", .array(of: .proxyNetwork, count: 0...ClientPolicy.maximumTrustedProxies), default: [],
             "Networks of trusted proxies in front of the gateway. Their forwarded headers are accepted and passed on."),
         .optional(
-            "forwardedField", .choice, default: ForwardedField.xForwardedFor,
+            "forwardedField", .choice, default: ClientAddressField.xForwardedFor,
             "Header in which trusted proxies pass the client's address. The other one can be forged and is removed."
         ),
         .optional(
@@ -86,7 +86,7 @@ extension Schema where Value == ClientTimeouts {
 
     private static func time(
         _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
-    ) -> Field<Nanoseconds> {
+    ) -> SchemaField<Nanoseconds> {
         .optional(key, .duration(from: .milliseconds(100), to: longest), default: standard, documentation)
     }
 }
@@ -98,18 +98,18 @@ extension Schema where Value == IPNetwork {
     /// would trust everyone.
     static var network: Schema {
         let noun = "a network such as \"10.0.0.0/8\" or \"2001:db8::/32\", or one address"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             guard let address = IPAddress(parts[0]) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a network", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a network", right: "use \(noun)")
             }
             let longest = address.isIPv4 ? 32 : 128
             guard let length = parts.count == 1 ? longest : prefixLength(parts[1]), 1...longest ~= length else {
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(text)) has no prefix length from 1 to \(longest)", right: "use \(noun)")
             }
             if let network = IPNetwork(address, prefixLength: length) { return network }
-            throw TextFault(
+            throw SchemaValueError(
                 wrong: "\(quoted(text)) has bits set after its prefix",
                 right: "use \"\(address.masked(length))/\(length)\"")
         }

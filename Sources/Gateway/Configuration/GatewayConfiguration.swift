@@ -45,7 +45,7 @@ package struct GatewayConfiguration: Equatable, Sendable {
 
     /// The maximum number of each kind of item in one gateway file.
     package enum Limit {
-        package static let virtualAddresses = VirtualIPClaim.addressLimit
+        package static let virtualAddresses = VirtualIPClaimState.addressLimit
         package static let listeners = 16
         package static let routes = 10_000
         package static let policies = 100

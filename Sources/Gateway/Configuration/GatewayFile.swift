@@ -9,8 +9,8 @@ extension GatewayConfiguration {
 
     /// Parses and validates a gateway file, and also returns its warnings and the feature level that it requires.
     package static func reading(
-        _ bytes: [UInt8], file: String, of age: ConfigurationReading<GatewayConfiguration>.Age
-    ) throws(ConfigurationProblems) -> ConfigurationReading<GatewayConfiguration> {
+        _ bytes: [UInt8], file: String, of age: LoadedConfiguration<GatewayConfiguration>.Origin
+    ) throws(ConfigurationProblems) -> LoadedConfiguration<GatewayConfiguration> {
         try schema.reading(bytes, file: file, of: age)
     }
 
@@ -60,12 +60,12 @@ extension GatewayConfiguration {
         wrong: "there are more than \(Limit.upstreams) upstreams, including the backends that routes name by address",
         right: "put similar backends into one upstream"
     ).rule(
-        at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= NamedBackends.Limit.names },
-        wrong: "there are more than \(NamedBackends.Limit.names) DNS names",
+        at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.names.count } <= ResolvedBackends.Limit.names },
+        wrong: "there are more than \(ResolvedBackends.Limit.names) DNS names",
         right: "use one name for similar backends"
     ).rule(
-        since: .third, at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= Command.Limit.backends },
-        wrong: "there are more than \(Command.Limit.backends) backends, which a cluster cannot store",
+        since: .third, at: "upstreams", { $0.upstreams.reduce(0) { $0 + $1.backends.count } <= ClusterCommand.Limit.backends },
+        wrong: "there are more than \(ClusterCommand.Limit.backends) backends, which a cluster cannot store",
         right: "let routes share upstreams"
     ).rule(
         at: "routes", \.haveMirrorsNoProxyHeader, wrong: "a route mirrors to an upstream with proxyProtocol",
@@ -116,9 +116,9 @@ extension Schema where Value == Listener {
         wrong: "a listener with tls cannot redirect", right: "use it on a listener without tls")
 }
 
-extension Field where Value == ACMESettings? {
+extension SchemaField where Value == ACMESettings? {
     /// The top-level `acme` shorthand. `StandardListeners` replaces it with listeners before the schema reads the file.
-    fileprivate static var acme: Field {
+    fileprivate static var acme: SchemaField {
         .optional(
             "acme", .acmeSettings,
             "Shorthand that replaces listeners: serve HTTPS on port 443 with ACME certificates, and redirect "
@@ -127,8 +127,8 @@ extension Field where Value == ACMESettings? {
     }
 }
 
-extension Field where Value == [String] {
-    fileprivate static var policies: Field {
+extension SchemaField where Value == [String] {
+    fileprivate static var policies: SchemaField {
         .optional(
             "policies", .array(of: RouteSettings.policySchema, count: 0...GatewayConfiguration.Limit.policies),
             default: [],
@@ -138,8 +138,8 @@ extension Field where Value == [String] {
     }
 }
 
-extension Field where Value == RouteSettings {
-    fileprivate static var routeDefaults: Field {
+extension SchemaField where Value == RouteSettings {
+    fileprivate static var routeDefaults: SchemaField {
         .optional(
             "routeDefaults", RouteSettings.defaultsSchema, default: .none,
             "Default settings for all routes. Takes the same keys as a policy, except name."

@@ -54,7 +54,7 @@ extension Schema where Value == HealthCheck? {
 
     private static let standardProbe = HealthCheck.HTTPProbe()
 
-    private static var kindField: Field<HealthCheckKind> {
+    private static var kindField: SchemaField<HealthCheckKind> {
         .optional(
             "type", .choice, default: .tcp,
             "Type of health check. \"tcp\": open a connection. \"http\": send a GET request. "
@@ -62,25 +62,25 @@ extension Schema where Value == HealthCheck? {
         )
     }
 
-    private static var interval: Field<Nanoseconds> {
+    private static var interval: SchemaField<Nanoseconds> {
         .optional(
             "interval", .duration(from: .milliseconds(50), to: .seconds(3600)), default: HealthCheck.standard.interval,
             "Time between the starts of two health checks.")
     }
 
-    private static var timeout: Field<Nanoseconds> {
+    private static var timeout: SchemaField<Nanoseconds> {
         .optional(
             "timeout", .duration(from: .milliseconds(10), to: .seconds(60)), default: HealthCheck.standard.timeout,
             "Timeout for one health check. Must not exceed interval.")
     }
 
-    private static var rise: Field<Int> {
+    private static var rise: SchemaField<Int> {
         .optional(
             "rise", .integer(1...100), default: HealthCheck.standard.rise,
             "Number of consecutive successful checks that mark a backend up again.")
     }
 
-    private static var fall: Field<Int> {
+    private static var fall: SchemaField<Int> {
         .optional(
             "fall", .integer(1...100), default: HealthCheck.standard.fall,
             "Number of consecutive failed checks that mark a backend down.")
@@ -104,12 +104,12 @@ extension Schema where Value == HealthCheck? {
 extension Schema where Value == String {
     fileprivate static var serviceOfCalls: Schema {
         let noun = "the name of a gRPC service, up to 100 letters, digits, \"_\" or \".\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let isName = text.utf8.allSatisfy {
                 0x61...0x7a ~= $0 | 0x20 || 0x30...0x39 ~= $0 || $0 == 0x5f || $0 == 0x2e
             }
             guard isName, text.utf8.count <= 100 else {
-                throw TextFault(wrong: "\(quoted(text)) is not the name of a gRPC service", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not the name of a gRPC service", right: "use \(noun)")
             }
             return text
         }

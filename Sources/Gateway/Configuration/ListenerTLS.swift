@@ -5,7 +5,7 @@ import TLS
 /// through ACME.
 package struct ListenerTLS: Equatable, Sendable {
     /// The HTTP Strict Transport Security policy that is sent to browsers (RFC 6797).
-    package struct StrictTransport: Equatable, Sendable {
+    package struct HSTSPolicy: Equatable, Sendable {
         /// The `max-age` of the HSTS policy, which is sent in whole seconds.
         package var maximumAge: Nanoseconds
         package var includesSubdomains: Bool
@@ -25,11 +25,11 @@ package struct ListenerTLS: Equatable, Sendable {
     }
 
     package var settings: TLSServerSettings
-    package var strictTransport: StrictTransport?
+    package var strictTransport: HSTSPolicy?
     /// The ACME settings, or nil if all certificates come from files.
     package var acme: ACMESettings?
 
-    package init(_ settings: TLSServerSettings, strictTransport: StrictTransport? = nil, acme: ACMESettings? = nil) {
+    package init(_ settings: TLSServerSettings, strictTransport: HSTSPolicy? = nil, acme: ACMESettings? = nil) {
         self.settings = settings
         self.strictTransport = strictTransport
         self.acme = acme

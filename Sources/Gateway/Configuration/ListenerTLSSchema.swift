@@ -17,7 +17,7 @@ extension Schema where Value == ListenerTLS {
             "ciphers", .choice, default: TLSServerSettings.Profile.intermediate,
             "Cipher suite profile, as defined by Mozilla. \"modern\" allows only TLS 1.3."),
         .optional(
-            "unknownServerName", .choice, default: TLSServerSettings.UnknownName.firstCertificate,
+            "unknownServerName", .choice, default: TLSServerSettings.UnknownNamePolicy.firstCertificate,
             "What to do if SNI is missing or matches no certificate: use the first one, or refuse the handshake."
         ),
         .optional(
@@ -47,7 +47,7 @@ extension Schema where Value == ListenerTLS {
     private static var maximumCertificates: Int { 100 }
 }
 
-extension Schema where Value == TLSServerSettings.KeyPair {
+extension Schema where Value == TLSServerSettings.CertificateFiles {
     static let keyPair = object(
         .required(
             "certificate", .absolutePath,
@@ -68,7 +68,7 @@ extension Schema where Value == TLSServerSettings.ClientCertificates {
         make: Value.init)
 }
 
-extension Schema where Value == ListenerTLS.StrictTransport {
+extension Schema where Value == ListenerTLS.HSTSPolicy {
     fileprivate static let strictTransport = object(
         .required(
             "maximumAge", .duration(from: Nanoseconds.seconds(1), to: Nanoseconds.seconds(63_072_000)),

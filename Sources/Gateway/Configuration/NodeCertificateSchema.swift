@@ -16,12 +16,12 @@ extension NodeConfiguration {
     /// The reason why the node certificate is unusable, or nil if it is usable or none is configured.
     package var certificateProblem: String? {
         guard let certificate else { return nil }
-        do throws(TLSFailure) {
+        do throws(TLSError) {
             _ = try NodeCertificate(certificate, name: certificateName, at: .zero)
             return nil
         } catch { return "nodeCertificate: \(error)" }
     }
 
     /// The cluster and node identity that this node's certificate must contain.
-    package var certificateName: NodeName { NodeName(cluster: cluster, node: node.id.number) }
+    package var certificateName: CertificateNodeName { CertificateNodeName(cluster: cluster, node: node.id.number) }
 }

@@ -14,9 +14,9 @@ package struct NodeConfiguration: Equatable, Sendable {
     /// This node's listen address for each listener of the gateway file, by listener name. A listener without an entry
     /// binds all addresses of the machine.
     package var listen: [String: SocketAddress]
-    package var admin: AdminPlace
+    package var admin: AdminAddress
     /// The permissions of the admin API's socket file, used only if `admin` is a Unix socket.
-    package var adminSocket: AdminSocketRights
+    package var adminSocket: AdminSocketPermissions
     /// The path of the file with the token that admin API clients must present, or nil if no token is required. It is
     /// resolved like `dataDirectory`.
     package var adminToken: String?
@@ -50,7 +50,7 @@ package struct NodeConfiguration: Equatable, Sendable {
     package var gatewayFile: String?
     /// The number of worker threads, 1…256, or nil for one per processor.
     package var workers: Int?
-    package var engine: EngineChoice
+    package var engine: EngineKind
     package var limits: NodeLimits
     /// The access log settings, or nil if requests are not logged. A file path is resolved like `dataDirectory`.
     package var accessLog: AccessLogOptions?
@@ -77,9 +77,9 @@ package struct NodeConfiguration: Equatable, Sendable {
         /// The address on which the peer's Raft transport listens and which other nodes connect to.
         package var raft: HostPort
         /// The address at which the peer's admin API can be reached.
-        package var admin: AdminPlace
+        package var admin: AdminAddress
 
-        package init(id: NodeID, name: String, raft: HostPort, admin: AdminPlace) {
+        package init(id: NodeID, name: String, raft: HostPort, admin: AdminAddress) {
             self.id = id
             self.name = name
             self.raft = raft
@@ -89,14 +89,14 @@ package struct NodeConfiguration: Equatable, Sendable {
 
     package init(
         cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress] = [:],
-        admin: AdminPlace, adminSocket: AdminSocketRights = .standard, adminToken: String? = nil,
+        admin: AdminAddress, adminSocket: AdminSocketPermissions = .standard, adminToken: String? = nil,
         adminTLS: Bool = false, peers: [Peer],
         join: Bool = false, certificate: NodeCertificateFiles? = nil, encryptionKey: String? = nil,
         virtualAddress: VirtualAddressProvider = .none, timing: TimingProfile = .lan,
         moveTimeout: Nanoseconds = Self.standardMoveTimeout,
         upgradeTimeout: Nanoseconds = Self.standardUpgradeTimeout, movesConnections: Bool = true,
         rebuildsConnections: Bool = true, gatewayFile: String? = nil,
-        workers: Int? = nil, engine: EngineChoice = .auto, limits: NodeLimits = .standard,
+        workers: Int? = nil, engine: EngineKind = .auto, limits: NodeLimits = .standard,
         accessLog: AccessLogOptions? = nil, scalingHook: ScalingHook? = nil, nameServers: [SocketAddress] = [],
         logLevel: Log.Level = .info,
         logFormat: LogFormat = .text
@@ -160,7 +160,7 @@ package enum VirtualAddressProvider: Equatable, Sendable {
     /// Adds the virtual address to a network interface and announces it. This needs CAP_NET_ADMIN.
     case netlink(interface: String)
     /// Runs a command of the operator to claim and release the virtual addresses.
-    case exec(AddressHook)
+    case exec(AddressHookSettings)
     /// This node never serves the virtual addresses.
     case none
 }

@@ -87,12 +87,12 @@ extension NodeConfiguration {
             "Initial gateway file. It is applied only if the cluster has no configuration yet."),
         .optional("workers", .integer(1...256), "Number of worker threads. Default: one per processor."),
         .optional(
-            "engine", .choice, default: EngineChoice.auto,
+            "engine", .choice, default: EngineKind.auto,
             "I/O engine. \"auto\" uses io_uring if the kernel allows it, otherwise epoll."),
         .optional("limits", .nodeLimits, default: .standard, "Connection and cache memory limits of this node."),
         .optional("accessLog", .accessLog, default: nil, "Access log: one line for each request."),
         scalingHookField, nameServersField,
-        .optional("logLevel", .choice, default: LogLevelWord.info, "Minimum level of log messages."),
+        .optional("logLevel", .choice, default: LogLevelKeyword.info, "Minimum level of log messages."),
         logFormatField,
         make: NodeConfiguration.assembled
     )
@@ -136,38 +136,38 @@ extension NodeConfiguration {
             at: "join", { !$0.join || $0.peers.count > 1 },
             wrong: "peers lists no other node to join", right: "add the current voters to peers")
 
-    private static let adminSocketField: Field<AdminSocketRights?> = .optional(
+    private static let adminSocketField: SchemaField<AdminSocketPermissions?> = .optional(
         "adminSocket", .adminSocket, "Permissions of the admin API's Unix socket.")
 
-    private static let scalingHookField: Field<ScalingHook?> = .optional(
+    private static let scalingHookField: SchemaField<ScalingHook?> = .optional(
         "scalingHook", .scalingHook,
         "Program that starts or stops backends for autoscaling. The leader runs it with the upstream name, the "
             + "desired backend count and the decision number as arguments. Use the same program on every node.")
 
-    private static let encryptionKeyField: Field<String?> = .optional(
+    private static let encryptionKeyField: SchemaField<String?> = .optional(
         "encryptionKey", .filePath,
         "File with the key that encrypts ACME private keys in the Raft log, snapshots and backups. The first node "
             + "creates it. With nodeCertificate, the other nodes receive it automatically; otherwise, copy it to them. "
             + "Default: encryption.key in dataDirectory.")
 
-    private static let nameServersField: Field<[SocketAddress]> = .optional(
+    private static let nameServersField: SchemaField<[SocketAddress]> = .optional(
         "nameServers", .array(of: .nameServer.distinct(), count: 0...8), default: [],
         "DNS servers that resolve the names of backends and peers. Default: those in /etc/resolv.conf.")
 
-    private static let moveTimeoutField: Field<Nanoseconds> = .optional(
+    private static let moveTimeoutField: SchemaField<Nanoseconds> = .optional(
         "moveTimeout", .duration(from: .zero, to: longestMoveTimeout), default: standardMoveTimeout,
         "Time that requests in flight get to finish before a planned move of the virtual addresses.")
 
-    private static let upgradeTimeoutField: Field<Nanoseconds> = .optional(
+    private static let upgradeTimeoutField: SchemaField<Nanoseconds> = .optional(
         "upgradeTimeout", .duration(from: .zero, to: .seconds(86_400)), default: standardUpgradeTimeout,
         "After an upgrade, time for the old process to finish what the new one cannot take over: WebSockets "
             + "and requests in flight.")
 
-    private static let logFormatField: Field<LogFormat> = .optional(
+    private static let logFormatField: SchemaField<LogFormat> = .optional(
         "logFormat", .choice, default: LogFormat.text,
         "Format of log messages. \"logfmt\" and \"json\" are machine-readable.")
 
-    private static let standardAdmin = AdminPlace.tcp(HostPort(host: "127.0.0.1", port: 8091))
+    private static let standardAdmin = AdminAddress.tcp(HostPort(host: "127.0.0.1", port: 8091))
 
     private static func path(_ path: String, besides file: String) -> String {
         guard !path.hasPrefix("/"), let slash = file.lastIndex(of: "/") else { return path }
@@ -175,14 +175,14 @@ extension NodeConfiguration {
     }
 
     private static func assembled(
-        cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminPlace,
-        adminSocket: AdminSocketRights?, adminToken: String?, adminTLS: Bool, peers: [Peer], join: Bool,
+        cluster: String, node: Identity, dataDirectory: String, listen: [String: SocketAddress], admin: AdminAddress,
+        adminSocket: AdminSocketPermissions?, adminToken: String?, adminTLS: Bool, peers: [Peer], join: Bool,
         certificate: NodeCertificateFiles?, encryptionKey: String?,
         virtualAddress: VirtualAddressProvider,
         timing: TimingProfile, moveTimeout: Nanoseconds, upgradeTimeout: Nanoseconds, movesConnections: Bool,
         rebuildsConnections: Bool,
-        gatewayFile: String?, workers: Int?, engine: EngineChoice, limits: NodeLimits, accessLog: AccessLogOptions?,
-        scalingHook: ScalingHook?, nameServers: [SocketAddress], logLevel: LogLevelWord, logFormat: LogFormat
+        gatewayFile: String?, workers: Int?, engine: EngineKind, limits: NodeLimits, accessLog: AccessLogOptions?,
+        scalingHook: ScalingHook?, nameServers: [SocketAddress], logLevel: LogLevelKeyword, logFormat: LogFormat
     ) -> NodeConfiguration {
         NodeConfiguration(
             cluster: cluster, node: node, dataDirectory: dataDirectory, listen: listen, admin: admin,
@@ -213,7 +213,7 @@ extension Schema where Value == NodeConfiguration.ScalingHook {
         .required("path", .filePath, "Path of the program. It runs without a shell."),
         timeout, make: NodeConfiguration.ScalingHook.init)
 
-    private static let timeout: Field<Nanoseconds> = .optional(
+    private static let timeout: SchemaField<Nanoseconds> = .optional(
         "timeout", .duration(from: .seconds(1), to: .seconds(600)), default: .seconds(30),
         "Time after which the program and its child processes are killed.")
 }
@@ -233,7 +233,7 @@ extension Schema where Value == NodeID {
     fileprivate static var nodeID: Schema { Schema<Int>.integer(NodeConfiguration.nodeIDs).map { NodeID(UInt64($0)) } }
 }
 
-private enum LogLevelWord: String, CaseIterable {
+private enum LogLevelKeyword: String, CaseIterable {
     case debug
     case info
     case warning

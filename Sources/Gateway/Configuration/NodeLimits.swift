@@ -11,7 +11,7 @@ package struct NodeLimits: Equatable, Sendable {
 
     package init(
         connections: Int = 65_536, backendConnections: Int = 65_536, backlog: Int = 4096,
-        cacheBytes: Int = AnswerStore.standardBytes
+        cacheBytes: Int = ResponseCache.standardBytes
     ) {
         self.connections = connections
         self.backendConnections = backendConnections

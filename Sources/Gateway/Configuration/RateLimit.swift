@@ -4,7 +4,7 @@ import Posix
 /// cluster and all routes that use the name.
 package struct RateLimit: Equatable, Sendable {
     /// The request attribute that a rate limit counts by. Requests with the same value share one count.
-    package enum Subject: Equatable, Sendable, CustomStringConvertible {
+    package enum KeySource: Equatable, Sendable, CustomStringConvertible {
         /// Counts by client address, or by /64 prefix for IPv6.
         case address
         case route
@@ -42,12 +42,12 @@ package struct RateLimit: Equatable, Sendable {
     package var rate: Rate?
     /// The maximum number of requests in flight on each node, or nil for no limit.
     package var concurrent: Int?
-    package var subject: Subject
+    package var subject: KeySource
     /// Whether the limit only counts the requests that it would reject, without rejecting them.
     package var isDryRun: Bool
 
     package init(
-        name: String, rate: Rate?, concurrent: Int? = nil, by subject: Subject = .address, isDryRun: Bool = false
+        name: String, rate: Rate?, concurrent: Int? = nil, by subject: KeySource = .address, isDryRun: Bool = false
     ) {
         self.name = name
         self.rate = rate

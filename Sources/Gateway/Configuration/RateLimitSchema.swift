@@ -1,7 +1,7 @@
 import Posix
 
-extension Field where Value == [RateLimit] {
-    static var rateLimits: Field {
+extension SchemaField where Value == [RateLimit] {
+    static var rateLimits: SchemaField {
         .optional(
             "rateLimits", .array(of: .rateLimit, count: 0...GatewayConfiguration.Limit.rateLimits), default: [],
             "Rate limits that routes can list in rateLimits. Rates are counted across the whole cluster."
@@ -31,7 +31,7 @@ extension Schema where Value == RateLimit {
             "Maximum concurrent requests per node. Excess requests get 429. Default: no limit."
         ).example("5"),
         .optional(
-            "by", Schema<RateLimit.Subject>.limitSubject, default: RateLimit.Subject.address,
+            "by", Schema<RateLimit.KeySource>.limitSubject, default: RateLimit.KeySource.address,
             "What to count requests by: \"address\" (a /64 for IPv6), \"consumer\", \"route\" or \"header:NAME\". "
                 + "Requests without a consumer or the header are counted by address."
         ).example("\"header:X-Tenant\""),
@@ -47,7 +47,7 @@ extension Schema where Value == RateLimit {
 
     @Sendable
     private static func make(
-        name: String, requests: Int?, span: Nanoseconds, burst: Int?, concurrent: Int?, subject: RateLimit.Subject,
+        name: String, requests: Int?, span: Nanoseconds, burst: Int?, concurrent: Int?, subject: RateLimit.KeySource,
         isDryRun: Bool
     ) -> RateLimit {
         RateLimit(
@@ -56,10 +56,10 @@ extension Schema where Value == RateLimit {
     }
 }
 
-extension Schema where Value == RateLimit.Subject {
+extension Schema where Value == RateLimit.KeySource {
     fileprivate static var limitSubject: Schema {
         let noun = "\"address\", \"consumer\", \"route\" or \"header:NAME\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let header = "header:"
             if text.hasPrefix(header) {
                 let name = String(text.dropFirst(header.count))
@@ -70,7 +70,7 @@ extension Schema where Value == RateLimit.Subject {
             case "address": return .address
             case "route": return .route
             case "consumer": return .consumer
-            case _: throw TextFault(wrong: "\(quoted(text)) is unknown", right: "use \(noun)")
+            case _: throw SchemaValueError(wrong: "\(quoted(text)) is unknown", right: "use \(noun)")
             }
         }
     }

@@ -35,20 +35,20 @@ extension Schema where Value == RetryPolicy {
         at: "backoff", { $0.backoff <= $0.maximumBackoff }, wrong: "longer than maximumBackoff",
         right: "use at most maximumBackoff")
 
-    private static var statuses: Field<StatusSet> {
+    private static var statuses: SchemaField<ServerErrorStatusSet> {
         .optional(
             "statuses", .failureStatuses, default: Value.standard.statuses,
             "Status codes that trigger a retry on another backend. Applies only to idempotent requests.")
     }
 
-    private static var callStatuses: Field<CallStatusSet> {
+    private static var callStatuses: SchemaField<GRPCStatusSet> {
         .optional(
             "grpcStatuses", .callStatuses, default: Value.standard.callStatuses,
             "gRPC statuses that trigger a retry on another backend, if the backend has sent nothing else."
         ).since(.second)
     }
 
-    private static var tryTimeout: Field<Nanoseconds?> {
+    private static var tryTimeout: SchemaField<Nanoseconds?> {
         .optional(
             "tryTimeout", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(3600)),
             "Timeout for one attempt, after which the request is retried on another backend if possible. "
@@ -57,7 +57,7 @@ extension Schema where Value == RetryPolicy {
 
     private static func pause(
         _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
-    ) -> Field<Nanoseconds> {
+    ) -> SchemaField<Nanoseconds> {
         .optional(key, .duration(from: .zero, to: longest), default: standard, documentation)
     }
 }
@@ -100,7 +100,7 @@ extension Schema where Value == EjectionPolicy {
     private static func time(
         _ key: String, from shortest: Nanoseconds = .milliseconds(100), to longest: Nanoseconds,
         default standard: Nanoseconds, _ documentation: String
-    ) -> Field<Nanoseconds> {
+    ) -> SchemaField<Nanoseconds> {
         .optional(key, .duration(from: shortest, to: longest), default: standard, documentation)
     }
 }
@@ -112,7 +112,7 @@ extension Schema where Value == LoadLimits {
         .integer(
             "queue", 0...100_000, default: Value.standard.queue,
             "Maximum requests per node that wait for a free slot or a reachable backend. Excess requests get 503."),
-        Field<Nanoseconds>.optional(
+        SchemaField<Nanoseconds>.optional(
             "queueTimeout", .duration(from: .milliseconds(10), to: .seconds(3600)),
             default: Value.standard.queueTimeout, "How long a request waits for a free slot before it gets 503."),
         make: { requests, requestsPerBackend, queue, queueTimeout in
@@ -120,38 +120,38 @@ extension Schema where Value == LoadLimits {
                 requests: requests, requestsPerBackend: requestsPerBackend, queue: queue, queueTimeout: queueTimeout)
         })
 
-    private static func limit(_ key: String, _ documentation: String) -> Field<Int?> {
+    private static func limit(_ key: String, _ documentation: String) -> SchemaField<Int?> {
         .optional(key, Schema<Int>.integer(1...1_000_000), documentation)
     }
 }
 
-extension Field where Value == Nanoseconds {
-    static var slowStart: Field {
+extension SchemaField where Value == Nanoseconds {
+    static var slowStart: SchemaField {
         .optional(
             "slowStart", .duration(from: .zero, to: .seconds(3600)), default: Nanoseconds.zero,
             "Time over which a recovered or new backend's traffic ramps up to its full share. \"0s\": off.")
     }
 }
 
-extension Field where Value == Int {
+extension SchemaField where Value == Int {
     fileprivate static func integer(
         _ key: String, _ range: ClosedRange<Int>, default standard: Int, _ documentation: String
-    ) -> Field {
+    ) -> SchemaField {
         .optional(key, .integer(range), default: standard, documentation)
     }
 }
 
-extension Schema where Value == StatusSet {
+extension Schema where Value == ServerErrorStatusSet {
     static var failureStatuses: Schema {
-        Schema<[Int]>.array(of: .integer(StatusSet.range).distinct(), count: 0...16).map(
-            write: { "\($0.statuses)" }, { StatusSet($0) })
+        Schema<[Int]>.array(of: .integer(ServerErrorStatusSet.range).distinct(), count: 0...16).map(
+            write: { "\($0.statuses)" }, { ServerErrorStatusSet($0) })
     }
 }
 
-extension Schema where Value == CallStatusSet {
+extension Schema where Value == GRPCStatusSet {
     static var callStatuses: Schema {
         let member = Schema<Value.Member>.choice.distinct(by: \.rawValue)
         return Schema<[Value.Member]>.array(of: member, count: 0...Value.Member.allCases.count).map(
-            write: { "\($0.members.map(\.rawValue))" }, { CallStatusSet($0) })
+            write: { "\($0.members.map(\.rawValue))" }, { GRPCStatusSet($0) })
     }
 }

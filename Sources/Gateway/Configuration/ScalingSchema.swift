@@ -24,35 +24,35 @@ extension Schema where Value == ScalingPolicy {
             target: target, minimum: minimum, maximum: maximum, rise: rise, fall: fall, pause: pause)
     }
 
-    private static let requestsPerBackend: Field<Int?> = .optional(
+    private static let requestsPerBackend: SchemaField<Int?> = .optional(
         "requestsPerBackend", .integer(1...100_000),
         "Target number of concurrent requests per backend, summed over all nodes.")
 
-    private static let latency: Field<Nanoseconds?> = .optional(
+    private static let latency: SchemaField<Nanoseconds?> = .optional(
         "latency", .duration(from: .milliseconds(1), to: .seconds(600)),
         "Target for the 90th percentile of response time. Use it instead of requestsPerBackend.")
 
-    private static let minimum: Field<Int> = .optional(
+    private static let minimum: SchemaField<Int> = .optional(
         "minimum", .integer(0...ScalingPolicy.most), default: 1, "Minimum number of backends.")
 
-    private static let maximum: Field<Int> = .required(
+    private static let maximum: SchemaField<Int> = .required(
         "maximum", .integer(1...ScalingPolicy.most), "Maximum number of backends.")
 
-    private static let rise: Field<Nanoseconds> = .optional(
+    private static let rise: SchemaField<Nanoseconds> = .optional(
         "rise", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(3),
         "How long the load must need more backends before scaling up.")
 
-    private static let fall: Field<Nanoseconds> = .optional(
+    private static let fall: SchemaField<Nanoseconds> = .optional(
         "fall", .duration(from: .seconds(1), to: .seconds(86_400)), default: .seconds(300),
         "How long the load must need fewer backends before scaling down.")
 
-    private static let pause: Field<Nanoseconds> = .optional(
+    private static let pause: SchemaField<Nanoseconds> = .optional(
         "pause", .duration(from: .seconds(1), to: .seconds(3600)), default: .seconds(15),
         "Minimum time between two scaling decisions. Set it to the time that a backend needs to start.")
 }
 
-extension Field where Value == ScalingPolicy? {
-    static var scaling: Field {
+extension SchemaField where Value == ScalingPolicy? {
+    static var scaling: SchemaField {
         .optional("scaling", .scaling, "Autoscaling: derive the desired number of backends from the load. Default: off.")
     }
 }

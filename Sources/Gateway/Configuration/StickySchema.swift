@@ -1,7 +1,7 @@
 import Posix
 
-extension Field where Value == StickySessions? {
-    static var sticky: Field {
+extension SchemaField where Value == StickySessions? {
+    static var sticky: SchemaField {
         .optional(
             "sticky", .stickySessions, default: nil,
             "Sticky sessions: a cookie keeps each client on the same backend. Default: off.")
@@ -20,7 +20,7 @@ extension Schema where Value == StickySessions? {
         right: "add secure: true"
     ).map { $0 }.orShort(.boolean) { $0 ? StickySessions() : nil }.map(write: { _ in "false" }) { $0 }
 
-    private static var secret: Field<String?> {
+    private static var secret: SchemaField<String?> {
         .optional(
             "secret", Schema<String>.secretText,
             "Secret that hides backend addresses in the cookie. Changing it ends all sticky sessions. "
@@ -28,22 +28,22 @@ extension Schema where Value == StickySessions? {
         ).optional(since: .second)
     }
 
-    private static var cookie: Field<String> {
+    private static var cookie: SchemaField<String> {
         .optional("cookie", .name, default: StickySessions.standardCookie, "Name of the cookie.")
     }
 
-    private static var secure: Field<Bool> {
+    private static var secure: SchemaField<Bool> {
         .optional(
             "secure", .boolean, default: false, "Set the Secure attribute: browsers send the cookie only over HTTPS.")
     }
 
-    private static var sameSite: Field<StickySessions.SameSite> {
+    private static var sameSite: SchemaField<StickySessions.SameSite> {
         .optional(
             "sameSite", .choice, default: StickySessions.SameSite.lax,
             "SameSite attribute of the cookie. \"none\" needs secure.")
     }
 
-    private static var maximumAge: Field<Nanoseconds?> {
+    private static var maximumAge: SchemaField<Nanoseconds?> {
         .optional(
             "maximumAge", Schema<Nanoseconds>.duration(from: .seconds(1), to: .seconds(400 * 86_400)),
             "Lifetime of the cookie (Max-Age). Default: until the browser closes.")
@@ -53,9 +53,9 @@ extension Schema where Value == StickySessions? {
 extension Schema where Value == String {
     fileprivate static var secretText: Schema {
         let noun = "a string of 16 to 128 bytes"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard 16...128 ~= text.utf8.count else {
-                throw TextFault(wrong: "found \(text.utf8.count) bytes", right: "use \(noun)")
+                throw SchemaValueError(wrong: "found \(text.utf8.count) bytes", right: "use \(noun)")
             }
             return text
         }

@@ -3,14 +3,14 @@ import Posix
 extension Schema where Value == TracingPolicy {
     static let tracing = object(
         .optional(
-            "requestId", .choice, default: TracingPolicy.RequestID.create,
+            "requestId", .choice, default: TracingPolicy.RequestIDMode.create,
             "Request ID handling. \"create\": generate an ID unless a trusted proxy sent one. "
                 + "\"keep\": accept IDs from all clients. \"off\": leave the header unchanged."),
         .optional(
             "requestIdField", .requestIDField, default: TracingPolicy.standard.requestIDField,
             "Header that carries the request ID."),
         .optional(
-            "traceparent", .choice, default: TracingPolicy.Traceparent.pass,
+            "traceparent", .choice, default: TracingPolicy.TraceparentMode.pass,
             "W3C Trace Context. \"pass\": forward valid headers. \"create\": also start a trace if there is none. "
                 + "\"restart\": start a new trace unless the request comes from a trusted proxy."),
         .optional(
@@ -27,14 +27,14 @@ extension Schema where Value == TracingPolicy {
 extension Schema where Value == String {
     fileprivate static var requestIDField: Schema {
         let noun = "a header name of 1 to 64 letters, digits and hyphens, such as \"X-Request-Id\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let bytes = Array(text.utf8)
             guard 1...64 ~= bytes.count, bytes.allSatisfy({ $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "-") }) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a header name", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a header name", right: "use \(noun)")
             }
             let known = KnownField.classify(bytes.span.bytes, ByteSlice(offset: 0, count: bytes.count))
             guard known == .unknown || known == .realIP || known == .proxyStatement else {
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(text)) is reserved for another purpose",
                     right: "use a name such as \"X-Request-Id\"")
             }

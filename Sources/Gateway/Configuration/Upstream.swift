@@ -9,7 +9,7 @@ package struct Upstream: Equatable, Sendable {
     package var backends: [Backend]
     /// The backends that are configured by DNS name. In the routing table, their resolved addresses are added to
     /// `backends`.
-    package var names: [BackendName]
+    package var names: [BackendDNSName]
     /// The active health check. If nil, backends count as usable until requests to them fail.
     package var health: HealthCheck?
     package var timeouts: UpstreamTimeouts
@@ -29,7 +29,7 @@ package struct Upstream: Equatable, Sendable {
     package var proxyProtocol: ProxyHeaderVersion?
     /// The TLS settings for backend connections, or nil for plain TCP.
     package var tls: TLSClientSettings?
-    package var version: BackendVersion
+    package var version: BackendHTTPVersion
 
     package init(
         name: String, algorithm: BalancingAlgorithm = .roundRobin, backends: [Backend],
@@ -37,7 +37,7 @@ package struct Upstream: Equatable, Sendable {
         retries: Int = Upstream.standardRetries, retry: RetryPolicy = .standard, ejection: EjectionPolicy = .standard,
         limits: LoadLimits = .standard, slowStart: Nanoseconds = .zero,
         sticky: StickySessions? = nil, scaling: ScalingPolicy? = nil, proxyProtocol: ProxyHeaderVersion? = nil,
-        tls: TLSClientSettings? = nil, version: BackendVersion = .http1, names: [BackendName] = []
+        tls: TLSClientSettings? = nil, version: BackendHTTPVersion = .http1, names: [BackendDNSName] = []
     ) {
         self.name = name
         self.algorithm = algorithm
@@ -62,7 +62,7 @@ package struct Upstream: Equatable, Sendable {
         name: String, algorithm: BalancingAlgorithm, entries: [BackendEntry], health: HealthCheck?,
         timeouts: UpstreamTimeouts, retries: Int, retry: RetryPolicy, ejection: EjectionPolicy, limits: LoadLimits,
         slowStart: Nanoseconds, sticky: StickySessions?, scaling: ScalingPolicy?, proxyProtocol: ProxyHeaderVersion?,
-        tls: TLSClientSettings?, version: BackendVersion
+        tls: TLSClientSettings?, version: BackendHTTPVersion
     ) {
         self.init(
             name: name, algorithm: algorithm, backends: Self.addresses(in: entries), health: health, timeouts: timeouts,
@@ -75,7 +75,7 @@ package struct Upstream: Equatable, Sendable {
 }
 
 /// The HTTP version used with an upstream's backends. The raw value is the keyword in the gateway file.
-package enum BackendVersion: String, Hashable, Sendable, CaseIterable {
+package enum BackendHTTPVersion: String, Hashable, Sendable, CaseIterable {
     case http1
     /// Uses HTTP/2, multiplexing many requests over shared connections.
     case http2

@@ -1,7 +1,7 @@
 import Posix
 
-extension Field where Value == [Upstream] {
-    static var upstreams: Field {
+extension SchemaField where Value == [Upstream] {
+    static var upstreams: SchemaField {
         .optional(
             "upstreams", .array(of: .upstream, count: 0...GatewayConfiguration.Limit.upstreams), default: [],
             "Groups of backends that serve the same requests."
@@ -42,8 +42,8 @@ extension Schema where Value == Upstream {
                 "Send a PROXY header with the client's address to the backends. Each request then uses a new "
                     + "connection. Default: off."),
             .upstreamTLS,
-            Field.optional(
-                "protocol", .choice, default: BackendVersion.http1,
+            SchemaField.optional(
+                "protocol", .choice, default: BackendHTTPVersion.http1,
                 "HTTP version to use with backends. \"http2\" multiplexes requests and is required for gRPC. "
                     + "\"auto\": HTTP/2 if the backend selects it through ALPN, otherwise HTTP/1.1."
             ).since(.second),
@@ -74,7 +74,7 @@ extension Schema where Value == UpstreamTimeouts {
             UpstreamTimeouts(connect: connect, response: response, idle: idle, keepAlive: keepAlive, total: total)
         })
 
-    private static var total: Field<Nanoseconds?> {
+    private static var total: SchemaField<Nanoseconds?> {
         .optional(
             "total", Schema<Nanoseconds>.duration(from: .milliseconds(10), to: .seconds(86_400)),
             "Timeout for the whole request, including retries. Default: no limit.")
@@ -82,7 +82,7 @@ extension Schema where Value == UpstreamTimeouts {
 
     private static func wait(
         _ key: String, upTo longest: Nanoseconds, default standard: Nanoseconds, _ documentation: String
-    ) -> Field<Nanoseconds> {
+    ) -> SchemaField<Nanoseconds> {
         .optional(key, .duration(from: .milliseconds(10), to: longest), default: standard, documentation)
     }
 }

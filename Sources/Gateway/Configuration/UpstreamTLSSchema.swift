@@ -1,7 +1,7 @@
 import TLS
 
-extension Field where Value == TLSClientSettings? {
-    static var upstreamTLS: Field {
+extension SchemaField where Value == TLSClientSettings? {
+    static var upstreamTLS: SchemaField {
         .optional(
             "tls", Schema<TLSClientSettings>.upstreamTLS,
             "Connect to backends with TLS, including for health checks. Default: plain HTTP.")
@@ -22,7 +22,7 @@ extension Schema where Value == TLSClientSettings {
             "verify", .boolean, default: true,
             "Verify backend certificates. If false, traffic is encrypted but can be intercepted."),
         .optional(
-            "certificate", Schema<TLSServerSettings.KeyPair>.keyPair,
+            "certificate", Schema<TLSServerSettings.CertificateFiles>.keyPair,
             "Client certificate for backends that require one (mutual TLS)."),
         .optional(
             "minimumVersion", .choice, default: TLSServerSettings.MinimumVersion.tls12, "Minimum TLS version."),

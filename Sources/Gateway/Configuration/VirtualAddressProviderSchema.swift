@@ -14,7 +14,7 @@ extension VirtualAddressProvider {
 }
 
 /// The values of the `virtualAddress.provider` key.
-private enum ProviderWord: String, CaseIterable {
+private enum VirtualAddressProviderKind: String, CaseIterable {
     case loopback
     case netlink
     case exec
@@ -23,7 +23,7 @@ private enum ProviderWord: String, CaseIterable {
 
 extension Schema where Value == VirtualAddressProvider {
     static let virtualAddressProvider = tagged(
-        "provider", default: nil as ProviderWord?, write: { $0.text }
+        "provider", default: nil as VirtualAddressProviderKind?, write: { $0.text }
     ) { provider in
         switch provider {
         case .loopback: object(providerField, make: { _ in .loopback })
@@ -32,36 +32,36 @@ extension Schema where Value == VirtualAddressProvider {
             object(
                 providerField, command, timeout, statusInterval,
                 make: { _, command, timeout, interval in
-                    .exec(AddressHook(command: command, limits: .init(timeout: timeout, statusInterval: interval)))
+                    .exec(AddressHookSettings(command: command, limits: .init(timeout: timeout, statusInterval: interval)))
                 })
         case .none: object(providerField, make: { _ in .none })
         }
     }
 
-    private static var providerField: Field<ProviderWord> {
+    private static var providerField: SchemaField<VirtualAddressProviderKind> {
         .required(
             "provider", .choice,
             "\"netlink\": add the addresses to a network interface. \"exec\": run a command, as clouds require. "
                 + "\"loopback\": use 127.0.0.0/8, for tests on one machine. \"none\": never hold an address.")
     }
 
-    private static var command: Field<String> {
+    private static var command: SchemaField<String> {
         .required("command", .filePath, "Command that claims, releases and checks an address. See docs/hooks.md.")
     }
 
-    private static var timeout: Field<Nanoseconds> {
+    private static var timeout: SchemaField<Nanoseconds> {
         .optional(
             "timeout", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(5),
             "Time after which the command is killed.")
     }
 
-    private static var statusInterval: Field<Nanoseconds> {
+    private static var statusInterval: SchemaField<Nanoseconds> {
         .optional(
             "statusInterval", .duration(from: .milliseconds(100), to: .seconds(60)), default: .seconds(2),
             "Time between two status checks of a held address.")
     }
 
-    private static var interface: Field<String> {
+    private static var interface: SchemaField<String> {
         .required("interface", .interfaceName, "Network interface for the virtual addresses.")
     }
 }
@@ -69,9 +69,9 @@ extension Schema where Value == VirtualAddressProvider {
 extension Schema where Value == String {
     fileprivate static var interfaceName: Schema {
         let noun = "an interface such as \"eth0\", of 1 to 15 bytes"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard 1...15 ~= text.utf8.count, text.utf8.allSatisfy({ 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "/") })
-            else { throw TextFault(wrong: "\(quoted(text)) is not an interface name", right: "use \(noun)") }
+            else { throw SchemaValueError(wrong: "\(quoted(text)) is not an interface name", right: "use \(noun)") }
             return text
         }
     }

@@ -1,7 +1,7 @@
 /// The backends to which this node sends new requests, derived from their administrative mode and health verdicts.
 package struct BackendAvailability: Equatable, Sendable {
     /// A reason to avoid sending requests to a backend.
-    package enum Objection: Equatable, Sendable, CustomStringConvertible {
+    package enum AvoidanceReason: Equatable, Sendable, CustomStringConvertible {
         case mode(BackendMode)
         /// This node's own health checks found the backend down. The node avoids the backend regardless of what other
         /// nodes report.
@@ -20,15 +20,15 @@ package struct BackendAvailability: Equatable, Sendable {
     }
 
     /// Whether this node sends requests to a backend, and if not, why.
-    package enum Standing: Equatable, Sendable {
+    package enum Usability: Equatable, Sendable {
         case takesRequests
         /// The backend is tried despite the reason to avoid it, because its upstream has no better backend.
-        case lastResort(Objection)
-        case takesNone(Objection)
+        case lastResort(AvoidanceReason)
+        case takesNone(AvoidanceReason)
     }
 
     package private(set) var usable: Set<BackendKey> = []
-    private var objections: [BackendKey: Objection] = [:]
+    private var objections: [BackendKey: AvoidanceReason] = [:]
 
     /// Creates an empty value, for use before there is a configuration.
     package init() {}
@@ -53,7 +53,7 @@ package struct BackendAvailability: Equatable, Sendable {
         }
     }
 
-    private static func objection(to record: BackendRecord, own: HealthVerdict, hasQuorum: Bool) -> Objection? {
+    private static func objection(to record: BackendRecord, own: HealthVerdict, hasQuorum: Bool) -> AvoidanceReason? {
         guard record.mode == .enabled else { return .mode(record.mode) }
         if own.status == .down { return .ownVerdict(own) }
         guard hasQuorum else { return nil }
@@ -82,14 +82,14 @@ package struct BackendAvailability: Equatable, Sendable {
     /// The backends that are in use despite a reason to avoid them.
     package var doubted: Set<BackendKey> { usable.filter { objections[$0] != nil } }
 
-    package func standing(of key: BackendKey) -> Standing {
+    package func standing(of key: BackendKey) -> Usability {
         guard let objection = objections[key] else { return .takesRequests }
         return usable.contains(key) ? .lastResort(objection) : .takesNone(objection)
     }
 
     /// Returns the backends whose usability has changed, sorted by key, for reporting to the operator. A change of only
     /// the reason is not included.
-    package func changes(since former: BackendAvailability) -> [(backend: BackendKey, standing: Standing)] {
+    package func changes(since former: BackendAvailability) -> [(backend: BackendKey, standing: Usability)] {
         if self == former { return [] }
         return Set(objections.keys).union(former.objections.keys).sorted().compactMap { key in
             let isMentioned = usable.contains(key) || objections[key] != nil
@@ -101,7 +101,7 @@ package struct BackendAvailability: Equatable, Sendable {
     }
 }
 
-extension BackendAvailability.Objection {
+extension BackendAvailability.AvoidanceReason {
     /// Whether the backend is down because its health checks failed for a reason other than an unexpected HTTP status.
     fileprivate var isSilence: Bool {
         switch self {

@@ -5,7 +5,7 @@ import TLS
 
 /// Runs the health checks of all backends on a dedicated thread, using non-blocking I/O.
 package final class HealthProber: Sendable {
-    private let orders: ProberOrders
+    private let orders: ProberMailbox
     private let thread: Thread
 
     /// Starts the prober thread. `seed` randomizes the timing of the first probes. `observe` is called on the prober
@@ -13,9 +13,9 @@ package final class HealthProber: Sendable {
     package init(
         seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
     ) throws(SystemError) {
-        orders = try ProberOrders()
+        orders = try ProberMailbox()
         // The loop is created here so that its errors reach the caller. Only the new thread uses it afterwards.
-        nonisolated(unsafe) let loop = try ProberLoop(orders: orders, seed: seed, observe: observe)
+        nonisolated(unsafe) let loop = try ProberEventLoop(orders: orders, seed: seed, observe: observe)
         thread = try Thread(name: "health") { loop.run() }
     }
 
@@ -30,7 +30,7 @@ package final class HealthProber: Sendable {
 }
 
 /// The mailbox of the prober thread. A new list of targets replaces one that has not been read yet.
-private final class ProberOrders: Sendable {
+private final class ProberMailbox: Sendable {
     struct Content {
         var targets: [ProbeTarget]?
         var isStopped = false
@@ -59,11 +59,11 @@ private final class ProberOrders: Sendable {
 }
 
 /// The event loop of the prober thread, which owns the poller, the timer, the schedule and the probes in flight.
-private final class ProberLoop {
+private final class ProberEventLoop {
     private static let ordersToken: UInt64 = 0
     private static let timerToken = UInt64.max
 
-    private let orders: ProberOrders
+    private let orders: ProberMailbox
     private let observe: @Sendable (HealthObservation) -> Void
     private let poller: Poller
     private let timer: TimerDescriptor
@@ -79,15 +79,15 @@ private final class ProberLoop {
     }
 
     init(
-        orders: ProberOrders, seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
+        orders: ProberMailbox, seed: UInt64, observe: @escaping @Sendable (HealthObservation) -> Void
     ) throws(SystemError) {
         self.orders = orders
         self.observe = observe
         schedule = ProbeSchedule(seed: seed)
         poller = try Poller()
         timer = try TimerDescriptor()
-        try poller.add(orders.descriptor, .read, token: ProberLoop.ordersToken)
-        try poller.add(timer.raw, .read, token: ProberLoop.timerToken)
+        try poller.add(orders.descriptor, .read, token: ProberEventLoop.ordersToken)
+        try poller.add(timer.raw, .read, token: ProberEventLoop.timerToken)
     }
 
     func run() {
@@ -96,13 +96,13 @@ private final class ProberLoop {
             guard let count = wait() else { return }
             for index in 0..<count {
                 switch poller.event(index).token {
-                case ProberLoop.ordersToken:
+                case ProberEventLoop.ordersToken:
                     let content = orders.take()
                     if content.isStopped { return }
                     if let targets = content.targets {
                         perform(schedule.replaceTargets(targets, at: .now()))
                     }
-                case ProberLoop.timerToken: timer.clear()
+                case ProberEventLoop.timerToken: timer.clear()
                 case let number: advance(number)
                 }
             }
@@ -132,7 +132,7 @@ private final class ProberLoop {
     private func start(_ id: ProbeID, _ target: ProbeTarget) {
         if case .unusable(let reason) = target.security { return finish(id, .unusableFiles(reason)) }
         let running: RunningProbe
-        do throws(HTTPCallFailure) { running = RunningProbe(try Probe(target)) } catch {
+        do throws(HTTPClientError) { running = RunningProbe(try Probe(target)) } catch {
             return finish(id, ProbeResult(error))
         }
         do throws(SystemError) {

@@ -5,23 +5,23 @@ import TLS
 /// One health check in flight: a connection, a TLS handshake if the backend uses TLS, and for HTTP a request and the
 /// start of its response.
 struct Probe: ~Copyable {
-    private let socket: CallSocket
+    private let socket: HTTPClientSocket
     private let kind: HealthCheck.Probe
     private let address: SocketAddress
-    private let version: BackendVersion
+    private let version: BackendHTTPVersion
     private var hasAsked = false
     /// The HTTP/2 state, if the health check request uses HTTP/2.
-    private var call: ProbeCall?
+    private var call: HTTP2Probe?
 
     /// Starts a non-blocking connect to the backend.
-    init(_ target: ProbeTarget) throws(HTTPCallFailure) {
+    init(_ target: ProbeTarget) throws(HTTPClientError) {
         let address = target.backend.address
-        let socket = try CallSocket(to: address, introduction: target.introduces.map(ProxyHeaderWriter.own) ?? [])
+        let socket = try HTTPClientSocket(to: address, introduction: target.introduces.map(ProxyHeaderWriter.own) ?? [])
         if case .tls(let client) = target.security {
             let offer = target.check.probe.offer(target.version)
-            let session: TLSSession
-            do throws(TLSFailure) {
-                session = try TLSSession(dialling: address.ip.description, as: client, offering: offer)
+            let session: BufferedTLSConnection
+            do throws(TLSError) {
+                session = try BufferedTLSConnection(dialling: address.ip.description, as: client, offering: offer)
             } catch { throw .unusable(error) }
             try socket.secure(session)
         }
@@ -38,7 +38,7 @@ struct Probe: ~Copyable {
     /// Makes as much progress as possible without blocking, and returns the result once there is one. Call this
     /// whenever the socket is ready.
     mutating func advance() -> ProbeResult? {
-        do throws(HTTPCallFailure) {
+        do throws(HTTPClientError) {
             if !hasAsked {
                 guard try socket.open() else { return nil }
                 guard let request = request() else { return .connected }
@@ -65,15 +65,15 @@ struct Probe: ~Copyable {
             host = probe.host ?? address.description
             let isHTTP2 = socket.session?.applicationProtocol.map { $0 == .http2 } ?? (version == .http2)
             if isHTTP2 { break }
-            return HTTPCall.message(.get, probe.path, host: host, agent: "gwnode-health", fields: [("Accept", "*/*")])
+            return HTTPClientRequest.message(.get, probe.path, host: host, agent: "gwnode-health", fields: [("Accept", "*/*")])
         case .grpc(let probe): host = probe.host ?? address.description
         }
-        call = ProbeCall(kind, host: host, isSecure: socket.session != nil)
+        call = HTTP2Probe(kind, host: host, isSecure: socket.session != nil)
         return call?.takeOutput()
     }
 
     /// Parses the received bytes and returns the probe's result, or nil if more bytes are needed.
-    private mutating func judge() throws(HTTPCallFailure) -> ProbeResult? {
+    private mutating func judge() throws(HTTPClientError) -> ProbeResult? {
         if call != nil {
             defer { socket.input = [] }
             if let result = call?.receive(socket.input) { return result }
@@ -90,7 +90,7 @@ struct Probe: ~Copyable {
 }
 
 extension ProbeResult {
-    init(_ failure: HTTPCallFailure) {
+    init(_ failure: HTTPClientError) {
         self =
             switch failure {
             case .unreachable(_, let code), .lost(let code): ProbeResult(failure: code)
@@ -105,7 +105,7 @@ extension ProbeResult {
 }
 
 extension HealthCheck.Probe {
-    fileprivate func offer(_ version: BackendVersion) -> ApplicationProtocol.Offer {
+    fileprivate func offer(_ version: BackendHTTPVersion) -> ApplicationProtocol.Offer {
         switch (self, version) {
         case (.tcp, _), (.http, .http1): .none
         case (.grpc, _), (.http, .http2): .http2

@@ -13,7 +13,7 @@ package enum ProbeResult: Equatable, Sendable, CustomStringConvertible {
     /// Connecting or reading failed with this errno.
     case failed(Int32)
     /// The backend accepts connections, but the TLS handshake or certificate verification failed.
-    case notSecured(ServerFault)
+    case notSecured(OutboundTLSFailure)
     /// This node cannot load the TLS files that it needs for the backend, for the given reason.
     case unusableFiles(String)
     case timedOut(after: Nanoseconds)

@@ -39,18 +39,18 @@ package struct ProbeSchedule: Sendable {
     /// The window over which the first probes of new targets are spread uniformly.
     package static let spread = Nanoseconds.seconds(1)
 
-    private struct Slot: Sendable {
+    private struct TargetState: Sendable {
         let target: ProbeTarget
         var backends: [BackendKey] = []
         /// The backends that share this probe but have not been notified of its verdict yet.
         var newcomers: [BackendKey] = []
-        var judge: HealthJudge
+        var judge: HealthEvaluator
         var running: ProbeID?
         var nextStart: Instant
     }
 
     /// The state of each probe target. Targets that differ only in their upstream share one entry.
-    private var slots: [ProbeTarget: Slot] = [:]
+    private var slots: [ProbeTarget: TargetState] = [:]
     /// The next start time of each target that has no probe in flight. Each such target appears once.
     private var starts = DeadlineQueue<ProbeTarget>()
     /// The deadlines of the probes in flight. Entries of finished probes are removed lazily.
@@ -94,9 +94,9 @@ package struct ProbeSchedule: Sendable {
         return orphans.sorted { $0.number < $1.number }.map { .abandon($0) }
     }
 
-    private mutating func freshSlot(_ target: ProbeTarget, at now: Instant) -> Slot {
-        let judge = HealthJudge(rise: target.check.rise, fall: target.check.fall)
-        return Slot(target: target, judge: judge, nextStart: firstStart(target, at: now))
+    private mutating func freshSlot(_ target: ProbeTarget, at now: Instant) -> TargetState {
+        let judge = HealthEvaluator(rise: target.check.rise, fall: target.check.fall)
+        return TargetState(target: target, judge: judge, nextStart: firstStart(target, at: now))
     }
 
     private mutating func firstStart(_ target: ProbeTarget, at now: Instant) -> Instant {

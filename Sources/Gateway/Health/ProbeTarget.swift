@@ -8,11 +8,11 @@ package struct ProbeTarget: Hashable, Sendable {
     /// The version of the PROXY header that must start every connection to the backend, or nil for none.
     package var introduces: ProxyHeaderVersion?
     package var security: BackendSecurity
-    package var version: BackendVersion
+    package var version: BackendHTTPVersion
 
     package init(
         backend: BackendKey, check: HealthCheck, introduces: ProxyHeaderVersion? = nil,
-        security: BackendSecurity = .plain, version: BackendVersion = .http1
+        security: BackendSecurity = .plain, version: BackendHTTPVersion = .http1
     ) {
         self.backend = backend
         self.check = check
@@ -32,7 +32,7 @@ package struct ProbeTarget: Hashable, Sendable {
 
 extension GatewayConfiguration {
     /// Returns a probe target for every backend that has a health check.
-    package func probeTargets(_ securities: BackendSecurities = .none) -> [ProbeTarget] {
+    package func probeTargets(_ securities: BackendSecurityTable = .none) -> [ProbeTarget] {
         upstreams.flatMap { upstream -> [ProbeTarget] in
             guard let check = upstream.health else { return [] }
             return upstream.backends.map { backend in

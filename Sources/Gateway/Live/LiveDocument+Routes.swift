@@ -39,10 +39,10 @@ extension StatusSources {
             }
         }
         let sorted = routes.values.sorted { ($1.requestsPerSecond, $0.name) < ($0.requestsPerSecond, $1.name) }
-        return Array(sorted.prefix(RouteTraffic.Limit.routes))
+        return Array(sorted.prefix(RouteTrafficSample.Limit.routes))
     }
 
-    private func routeTraffic(of id: NodeID) -> RouteTraffic? {
+    private func routeTraffic(of id: NodeID) -> RouteTrafficSample? {
         if id == node { return ownSupplement.routes }
         return isAlive(id) ? sightings[id]?.supplement.routes : nil
     }

@@ -73,7 +73,7 @@ extension StatusSources {
             }, routes: busiestRoutes, limits: limitedKeys)
     }
 
-    func liveSample(of id: NodeID) -> LiveSample? {
+    func liveSample(of id: NodeID) -> TrafficSample? {
         if id == node { return ownSample }
         guard isAlive(id), let sighting = sightings[id], let sample = sighting.sample else { return nil }
         return now - sighting.sampledAt < Self.sampleLimit ? sample : nil
@@ -81,7 +81,7 @@ extension StatusSources {
 }
 
 extension LiveDocument.Node {
-    fileprivate init(_ member: MemberDirectory.Entry, _ sample: LiveSample?) {
+    fileprivate init(_ member: MemberDirectory.Entry, _ sample: TrafficSample?) {
         let seconds = sample.map(\.span.seconds) ?? 1
         self.init(
             id: member.id.number, name: member.name, known: sample != nil,
@@ -98,7 +98,7 @@ extension LiveDocument.Node {
 
 extension LiveDocument.Rates {
     /// Sums the rates of whole nodes.
-    fileprivate init(_ samples: [LiveSample]) {
+    fileprivate init(_ samples: [TrafficSample]) {
         let upstreams = samples.flatMap { sample in sample.upstreams.map { (sample.span, $0) } }
         self.init(upstreams)
         // Use the per-node totals, which also include requests that matched no route.
@@ -107,10 +107,10 @@ extension LiveDocument.Rates {
     }
 
     /// Sums the rates of per-upstream samples, which may come from different nodes.
-    fileprivate init(_ parts: [(span: Nanoseconds, upstream: LiveSample.Upstream)]) {
+    fileprivate init(_ parts: [(span: Nanoseconds, upstream: TrafficSample.Upstream)]) {
         var durations = LatencyHistogram()
         for part in parts { durations.add(part.upstream.durations) }
-        func sum(_ count: (LiveSample.Upstream) -> UInt64) -> Double {
+        func sum(_ count: (TrafficSample.Upstream) -> UInt64) -> Double {
             parts.reduce(0) { $0 + Double(count($1.upstream)) / max($1.span.seconds, 1e-3) }
         }
         self.init(

@@ -3,7 +3,7 @@ import VirtualIP
 
 /// Writes the node-wide proxy metrics, which are not broken down by upstream.
 extension NodeMetrics {
-    func write(requests page: inout MetricsText) {
+    func write(requests page: inout PrometheusTextWriter) {
         page.counter("gwnode_requests_total", "Requests whose headers were read, including rejected ones.", proxy.requests)
         page.family(
             "gwnode_responses_total", .counter, "Final responses by status class; 1xx counts tunnels.",
@@ -55,7 +55,7 @@ extension NodeMetrics {
     }
 
     /// Writes the metrics for TLS handshakes, PROXY headers and certificates.
-    func write(beginnings page: inout MetricsText) {
+    func write(beginnings page: inout PrometheusTextWriter) {
         page.family(
             "gwnode_tls_handshakes_total", .counter, "Completed TLS handshakes with clients: full or resumed.",
             [
@@ -64,14 +64,14 @@ extension NodeMetrics {
             ])
         page.family(
             "gwnode_tls_handshakes_failed_total", .counter, "Failed TLS handshakes with clients, by reason.",
-            HandshakeFault.allCases.map { .init(Double(proxy.failedHandshakes[$0] ?? 0), ("reason", $0.name)) })
+            InboundTLSFailure.allCases.map { .init(Double(proxy.failedHandshakes[$0] ?? 0), ("reason", $0.name)) })
         page.counter(
             "gwnode_proxy_protocol_connections_total", "Connections that started with a PROXY header.",
             proxy.introductions)
         page.family(
             "gwnode_proxy_protocol_refused_total", .counter,
             "Connections refused for a missing or invalid PROXY header, by reason.",
-            ProxyHeaderFault.allCases.map {
+            ProxyHeaderError.allCases.map {
                 .init(Double(proxy.refusedIntroductions[$0] ?? 0), ("reason", $0.name))
             })
         page.family(
@@ -102,7 +102,7 @@ extension NodeMetrics {
             managed.map { .init(Double(state.failures[$0]?.count ?? 0), ("name", $0)) })
     }
 
-    func write(movedConnections page: inout MetricsText) {
+    func write(movedConnections page: inout PrometheusTextWriter) {
         page.family(
             "gwnode_client_connections_moved_total", .counter,
             "Client connections that migrated to another node (away), to this node (here), or were lost (lost).",
@@ -137,7 +137,7 @@ extension NodeMetrics {
             proxy.rebuilt.refused)
     }
 
-    func write(connections page: inout MetricsText) {
+    func write(connections page: inout PrometheusTextWriter) {
         page.counter("gwnode_upstream_connects_total", "Connections opened to backends.", proxy.upstreamConnects)
         page.counter(
             "gwnode_access_log_dropped_total", "Access log lines dropped because they could not be written fast enough.",

@@ -5,7 +5,7 @@ extension NodeMetrics {
     package static let maximumRoutes = 1000
 
     /// Writes the per-route metrics. Routes that have had no requests are omitted.
-    func write(routes page: inout MetricsText) {
+    func write(routes page: inout PrometheusTextWriter) {
         let routes = routes.filter { $0.measures.requestCount > 0 }.prefix(NodeMetrics.maximumRoutes)
         page.family(
             "gwnode_route_responses_total", .counter,
@@ -22,6 +22,6 @@ extension NodeMetrics {
         page.histograms(
             "gwnode_route_request_duration_seconds", "Time from the request headers to the last byte of the response.",
             routes.map { ([("route", $0.label)], $0.measures.durations, $0.measures.duration) },
-            bounds: RouteMeasures.bounds.map { "\($0.seconds)" })
+            bounds: RouteStats.bounds.map { "\($0.seconds)" })
     }
 }

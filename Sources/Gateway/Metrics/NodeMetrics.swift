@@ -5,7 +5,7 @@ import TLS
 
 /// The values of all metrics of one node at one moment. The `GET /metrics` page is rendered from them.
 package struct NodeMetrics: Sendable {
-    package struct BackendCount: Sendable {
+    package struct BackendStats: Sendable {
         package var requests: Int
         package var failures: Int
         package var activeRequests: Int
@@ -29,26 +29,26 @@ package struct NodeMetrics: Sendable {
     package var name: String
     package var version: String
     package var status: StatusSources
-    package var raft: Status?
+    package var raft: RaftCoreStatus?
     package var proxy: ProxyStatistics
     /// The statistics of each upstream, in configuration order.
-    package var upstreams: [(name: String, measures: UpstreamMeasures)]
+    package var upstreams: [(name: String, measures: UpstreamStats)]
     /// The label and statistics of each route, in configuration order.
-    package var routes: [(label: String, measures: RouteMeasures)] = []
+    package var routes: [(label: String, measures: RouteStats)] = []
     /// The number of requests that each rate limit rejected, or would have rejected if it were not a dry run.
     package var rateLimits: [(limit: RateLimit, refused: UInt64)] = []
-    package var backends: [BackendKey: BackendCount]
+    package var backends: [BackendKey: BackendStats]
     /// The time from writing a batch of Raft log entries until it is durable.
     package var syncs: LatencyHistogram
     /// The heartbeat round-trip times to each peer, measured while this node was the leader.
     package var roundTrips: [NodeID: LatencyHistogram]
     package var process: ProcessUsage
     /// The expiry times of the certificates in use.
-    package var certificates: [CertificateEnd] = []
+    package var certificates: [CertificateExpiry] = []
 
     package init(
-        name: String, version: String, status: StatusSources, raft: Status?, proxy: ProxyStatistics,
-        upstreams: [(name: String, measures: UpstreamMeasures)], backends: [BackendKey: BackendCount],
+        name: String, version: String, status: StatusSources, raft: RaftCoreStatus?, proxy: ProxyStatistics,
+        upstreams: [(name: String, measures: UpstreamStats)], backends: [BackendKey: BackendStats],
         syncs: LatencyHistogram, roundTrips: [NodeID: LatencyHistogram], process: ProcessUsage
     ) {
         self.name = name
@@ -64,7 +64,7 @@ package struct NodeMetrics: Sendable {
     }
 
     package var text: String {
-        var page = MetricsText()
+        var page = PrometheusTextWriter()
         page.family(
             "gwnode_info", .gauge, "The cluster, name and version of this node, as labels.",
             [.init(1, ("cluster", status.cluster), ("node", name), ("version", version))])
@@ -86,8 +86,8 @@ package struct NodeMetrics: Sendable {
         return page.text
     }
 
-    private func write(upstreams page: inout MetricsText) {
-        func family(_ name: String, _ help: String, _ value: (UpstreamMeasures) -> UInt64) {
+    private func write(upstreams page: inout PrometheusTextWriter) {
+        func family(_ name: String, _ help: String, _ value: (UpstreamStats) -> UInt64) {
             page.family(
                 name, .counter, help,
                 upstreams.map { .init(Double(value($0.measures)), ("upstream", $0.name)) })
@@ -136,12 +136,12 @@ package struct NodeMetrics: Sendable {
         family("gwnode_upstream_sent_bytes_total", "Bytes sent to clients for finished requests.", \.bytesSent)
     }
 
-    private func write(backends page: inout MetricsText) {
+    private func write(backends page: inout PrometheusTextWriter) {
         let document = status.document()
         page.family(
             "gwnode_upstream_desired_backends", .gauge, "Number of backends that autoscaling wants for the upstream.",
             document.upstreams.compactMap { upstream in
-                upstream.scaling?.desired.map { MetricsText.Sample(Double($0), ("upstream", upstream.name)) }
+                upstream.scaling?.desired.map { PrometheusTextWriter.Sample(Double($0), ("upstream", upstream.name)) }
             })
         page.family(
             "gwnode_upstream_usable_backends", .gauge, "Backends that are healthy and neither draining nor disabled.",
@@ -154,9 +154,9 @@ package struct NodeMetrics: Sendable {
         func labels(_ key: BackendKey) -> [(name: String, value: String)] {
             [("upstream", key.upstream), ("backend", key.address.description)]
         }
-        func samples(_ value: (BackendCount) -> Int) -> [MetricsText.Sample] {
+        func samples(_ value: (BackendStats) -> Int) -> [PrometheusTextWriter.Sample] {
             counts.map { key, count in
-                var sample = MetricsText.Sample(Double(value(count)))
+                var sample = PrometheusTextWriter.Sample(Double(value(count)))
                 sample.labels = labels(key)
                 return sample
             }
@@ -173,7 +173,7 @@ package struct NodeMetrics: Sendable {
             counts.flatMap { key, count in
                 PassiveFailure.Kind.allCases.compactMap { kind in
                     guard let failures = count.failureKinds[kind], failures > 0 else { return nil }
-                    var sample = MetricsText.Sample(Double(failures))
+                    var sample = PrometheusTextWriter.Sample(Double(failures))
                     sample.labels = labels(key) + [("reason", kind.name)]
                     return sample
                 }
@@ -205,7 +205,7 @@ package struct NodeMetrics: Sendable {
             })
     }
 
-    private func write(names page: inout MetricsText, of upstreams: [StatusDocument.Upstream]) {
+    private func write(names page: inout PrometheusTextWriter, of upstreams: [StatusDocument.Upstream]) {
         let names = upstreams.flatMap { upstream in (upstream.names ?? []).map { (upstream.name, $0) } }
         func family(_ metric: String, _ help: String, _ value: (StatusDocument.Name) -> Int?) {
             page.family(
@@ -219,7 +219,7 @@ package struct NodeMetrics: Sendable {
         family("gwnode_name_failing", "1 if the last lookup of a DNS name returned no addresses.") { $0.problem == nil ? 0 : 1 }
     }
 
-    private func write(cluster page: inout MetricsText) {
+    private func write(cluster page: inout PrometheusTextWriter) {
         let held = status.ownReport.heldAddresses
         page.family(
             "gwnode_virtual_address_held", .gauge, "1 if this node holds the virtual address.",
@@ -268,7 +268,7 @@ package struct NodeMetrics: Sendable {
         status.directory.members.first { $0.id == node }?.name ?? "\(node)"
     }
 
-    private func write(process page: inout MetricsText) {
+    private func write(process page: inout PrometheusTextWriter) {
         page.family(
             "process_cpu_seconds_total", .counter, "Total user and system CPU time, in seconds.", [.init(process.processorTime.seconds)])
         page.gauge("process_resident_memory_bytes", "Resident memory size, in bytes.", process.residentBytes)
@@ -280,7 +280,7 @@ package struct NodeMetrics: Sendable {
     }
 }
 
-extension NodeMetrics.BackendCount {
+extension NodeMetrics.BackendStats {
     package init(_ runtime: BackendRuntime, at now: Instant) {
         self.init(
             requests: runtime.counters.pointee.requests.load(ordering: .relaxed),

@@ -12,7 +12,7 @@ package struct NodeCapabilities: Equatable, Sendable {
     }
 }
 
-extension NodeSupplement {
+extension ReportExtension {
     package var capabilities: NodeCapabilities {
         NodeCapabilities(
             newestLevel: Int(newestLevel), canHoldAddresses: canHoldAddresses, hasSkippedChanges: hasSkippedChanges)

@@ -43,7 +43,7 @@ package struct Problem: Equatable, Sendable {
 }
 
 extension Problem: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         subject = try reader.readText("subject", limit: Limit.subjectBytes)
         let offset = reader.offset
         guard let severity = Severity(rawValue: try reader.read()) else {

@@ -6,7 +6,7 @@ package final class ListenerSettings: @unchecked Sendable {
     /// The hash of the listener's name, by which routes match it, or 0 for an unnamed listener.
     let name: UInt64
     /// The TLS configuration, or nil for a plaintext listener.
-    let server: TLSServer?
+    let server: TLSServerContext?
     /// Complete header field lines that are added to every response.
     let addedFields: UnsafeRawBufferPointer
     /// If nonzero, every request is redirected to the same URL over HTTPS on this port.
@@ -18,7 +18,7 @@ package final class ListenerSettings: @unchecked Sendable {
     let takesHTTP2: Bool
 
     package init(
-        name: String = "", server: TLSServer? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
+        name: String = "", server: TLSServerContext? = nil, addedFields: String = "", redirectPort: UInt16 = 0,
         proxies: [IPNetwork] = [], takesHTTP2: Bool = false
     ) {
         self.name = name.isEmpty ? 0 : StableHash.hash(name)
@@ -40,7 +40,7 @@ package final class ListenerSettings: @unchecked Sendable {
 }
 
 /// The settings of all listeners, keyed by listening address or port.
-package struct ListenerSettingsPlan: Sendable {
+package struct ListenerSettingsMap: Sendable {
     /// Settings by exact address. A nil value marks a listener that must not serve because its TLS setup failed.
     private var addresses: [SocketAddress: ListenerSettings?] = [:]
     private var ports: [UInt16: ListenerSettings?] = [:]

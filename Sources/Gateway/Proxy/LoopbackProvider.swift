@@ -30,7 +30,7 @@ package final class LoopbackProvider: VirtualIPProvider {
 
     package init(listeners: Listeners) { self.listeners = listeners }
 
-    package var fence: Fence { .lease }
+    package var fence: AddressFence { .lease }
     package var hasCarrier: Bool { true }
     package var followsLease: Bool { false }
 
@@ -54,7 +54,7 @@ package final class LoopbackProvider: VirtualIPProvider {
 
     package func announce(_ address: IPAddress) {}
 
-    package func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) {}
+    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
 
     package func release(_ address: IPAddress) {
         held.removeAll { $0 == address }

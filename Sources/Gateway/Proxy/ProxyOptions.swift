@@ -12,26 +12,26 @@ package struct ProxyOptions: Sendable {
     /// Whether worker n is pinned to CPU n, modulo the number of CPUs.
     package var pinsWorkers: Bool
     package var limits: ProxyLimits
-    package var pauses: ProxyPauses
+    package var pauses: ProxyTimings
     package var memory: MemoryLimits
-    package var engine: EngineChoice
+    package var engine: EngineKind
     package var accessLog: AccessLogOptions?
     /// Stores idle connections with the guard, so that they survive if this process is killed. Nil disables that.
-    package var custody: Custody?
+    package var custody: DescriptorStore?
     /// Publishes open connections to other nodes, so that they can be rebuilt if this machine dies. Nil disables that.
-    package var sharing: ConnectionSharing?
+    package var sharing: ConnectionRecordPublisher?
     package var limiter: RateLimiter
-    package var cache: AnswerStore
+    package var cache: ResponseCache
     /// The TLS server that authenticates other nodes when they fetch from this node's cache. If nil, there is no peer
     /// cache worker.
-    package var desk: TLSServer?
+    package var desk: TLSServerContext?
 
     package init(
         workers: Int = 1, threadName: String = "worker", pinsWorkers: Bool = false, limits: ProxyLimits = .standard,
-        pauses: ProxyPauses = ProxyPauses(), memory: MemoryLimits = MemoryLimits(),
-        engine: EngineChoice = .auto, accessLog: AccessLogOptions? = nil,
-        custody: Custody? = nil, sharing: ConnectionSharing? = nil, limiter: RateLimiter = RateLimiter(),
-        cache: AnswerStore = AnswerStore(), desk: TLSServer? = nil
+        pauses: ProxyTimings = ProxyTimings(), memory: MemoryLimits = MemoryLimits(),
+        engine: EngineKind = .auto, accessLog: AccessLogOptions? = nil,
+        custody: DescriptorStore? = nil, sharing: ConnectionRecordPublisher? = nil, limiter: RateLimiter = RateLimiter(),
+        cache: ResponseCache = ResponseCache(), desk: TLSServerContext? = nil
     ) {
         precondition(1...256 ~= workers, "1 to 256 workers")
         self.workers = workers
@@ -101,7 +101,7 @@ package struct ProxyLimits: Sendable {
 }
 
 /// Internal timeouts and delays of the data path, as opposed to those configured for clients and upstreams.
-package struct ProxyPauses: Sendable {
+package struct ProxyTimings: Sendable {
     /// How long a lingering close waits after the last response byte, so that the client can close or read an early
     /// response.
     package var linger: Nanoseconds
@@ -146,7 +146,7 @@ package struct ProxyPauses: Sendable {
 
     /// Scales `peerFirstResponse` with the Raft lease. Nodes that need a long lease are busy or far apart. They would
     /// always miss the default timeout, and each would then go to the backend itself.
-    package init(amongNodesWith timing: Timing) {
+    package init(amongNodesWith timing: RaftTiming) {
         self.init()
         owner = max(owner, timing.lease / 2)
     }

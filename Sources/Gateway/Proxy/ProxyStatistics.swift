@@ -27,13 +27,13 @@ package struct ProxyStatistics: Sendable {
     /// The number of successful full TLS handshakes with clients. Resumed sessions are counted separately.
     package var handshakes: UInt64 = 0
     package var resumedHandshakes: UInt64 = 0
-    package var failedHandshakes: [HandshakeFault: UInt64] = [:]
+    package var failedHandshakes: [InboundTLSFailure: UInt64] = [:]
     package var backendHandshakes: UInt64 = 0
     package var resumedBackendHandshakes: UInt64 = 0
     package var failedBackendHandshakes: UInt64 = 0
     /// The number of connections that were accepted with a valid PROXY header.
     package var introductions: UInt64 = 0
-    package var refusedIntroductions: [ProxyHeaderFault: UInt64] = [:]
+    package var refusedIntroductions: [ProxyHeaderError: UInt64] = [:]
     /// The number of requests that arrived over HTTP/2. They are also included in `requests`.
     package var http2Requests: UInt64 = 0
     package var http2Connections: Int = 0
@@ -52,8 +52,8 @@ package struct ProxyStatistics: Sendable {
     package var nodeFetchesFailed: UInt64 = 0
     package var cachedAnswers: Int = 0
     package var cachedBytes: Int = 0
-    package var moved = MovedConnections()
-    package var rebuilt = RebuiltConnections()
+    package var moved = MovedConnectionCounts()
+    package var rebuilt = RebuiltConnectionCounts()
 
     /// The number of access log lines that were dropped, across all workers, because the log could not keep up.
     package var accessLogDropped: UInt64 = 0

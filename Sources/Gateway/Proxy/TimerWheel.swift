@@ -12,7 +12,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
     private static var bucketMask: UInt64 { bucketCount - 1 }
     private static var absent: UInt32 { .max }
 
-    private let entries: UnsafeMutablePointer<Entry>
+    private let entries: UnsafeMutablePointer<TimerEntry>
     private let capacity: Int
     private let buckets: UnsafeMutablePointer<UInt32>
     /// A bitmap of the buckets that have entries.
@@ -24,7 +24,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
     package init(capacity: Int, now: Instant) {
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        entries = calloc(capacity, MemoryLayout<Entry>.stride)!.bindMemory(to: Entry.self, capacity: capacity)
+        entries = calloc(capacity, MemoryLayout<TimerEntry>.stride)!.bindMemory(to: TimerEntry.self, capacity: capacity)
         buckets = .allocate(capacity: Int(TimerWheel.bucketCount))
         buckets.initialize(repeating: TimerWheel.absent, count: Int(TimerWheel.bucketCount))
         occupied = .allocate(capacity: Int(TimerWheel.bucketCount / 64))
@@ -130,7 +130,7 @@ package struct TimerWheel<Index: SlabIndex>: ~Copyable {
     }
 }
 
-private struct Entry: BitwiseCopyable {
+private struct TimerEntry: BitwiseCopyable {
     /// The deadline in ticks, or zero if the timer is not armed.
     var deadline: UInt64
     /// The tick of the bucket that contains this entry, or zero if the entry is not linked.

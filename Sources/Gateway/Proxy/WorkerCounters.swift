@@ -24,10 +24,10 @@ struct WorkerCounters: ~Copyable {
     /// The number of open client connections that the guard could migrate if this process were killed now.
     let guardedConnections = Atomic<Int>(0)
     let handshakes = HandshakeCounters()
-    let introductions = IntroductionCounters()
+    let introductions = ProxyHeaderCounters()
     let http2Requests = Atomic<UInt64>(0)
     let http2Connections = Atomic<Int>(0)
-    let floods = CaseCounters<FloodKind>()
+    let floods = EnumCounters<FloodKind>()
     let compressedFrom = Atomic<UInt64>(0)
     let compressedTo = Atomic<UInt64>(0)
     let uncompressed = Atomic<UInt64>(0)
@@ -57,11 +57,11 @@ struct WorkerCounters: ~Copyable {
         total.backendHandshakes += handshakes.dialled.load(ordering: .relaxed)
         total.resumedBackendHandshakes += handshakes.dialledResumed.load(ordering: .relaxed)
         total.failedBackendHandshakes += handshakes.dialledFailed.load(ordering: .relaxed)
-        for fault in HandshakeFault.allCases {
+        for fault in InboundTLSFailure.allCases {
             total.failedHandshakes[fault, default: 0] += handshakes.failed[fault].pointee.load(ordering: .relaxed)
         }
         total.introductions += introductions.accepted.load(ordering: .relaxed)
-        for fault in ProxyHeaderFault.allCases {
+        for fault in ProxyHeaderError.allCases {
             total.refusedIntroductions[fault, default: 0] += introductions.refused[fault].pointee.load(
                 ordering: .relaxed)
         }
@@ -86,7 +86,7 @@ struct WorkerCounters: ~Copyable {
         add(to: &total.moved)
     }
 
-    func add(to moved: inout MovedConnections) {
+    func add(to moved: inout MovedConnectionCounts) {
         moved.guarded += UInt64(max(guardedConnections.load(ordering: .relaxed), 0))
     }
 

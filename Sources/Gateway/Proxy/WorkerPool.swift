@@ -13,7 +13,7 @@ package final class WorkerPool: Sendable {
         var listeners = [[Int32]](repeating: [], count: ListenerID.maximum)
         /// The address of each listener, indexed by listener ID.
         var addresses = [SocketAddress?](repeating: nil, count: ListenerID.maximum)
-        var plan = ListenerSettingsPlan()
+        var plan = ListenerSettingsMap()
         var nextListener = 0
         var threads: [Thread] = []
         var isStopping = false
@@ -26,16 +26,16 @@ package final class WorkerPool: Sendable {
     /// The worker that serves other nodes' cache fetches, or nil if peer fetches are disabled.
     let desk: WorkerHandle?
     /// The I/O engine that the workers use. It is never `auto`.
-    package let engine: EngineChoice
+    package let engine: EngineKind
     private let backlog: Int32
     private let accessLog: AccessLog?
-    package let moves = MoveTally()
-    package let rebuilds = RebuildTally()
+    package let moves = MigrationStats()
+    package let rebuilds = RebuildStats()
     package let limiter: RateLimiter
-    package let cache: AnswerStore
-    private let sharing: ConnectionSharing?
+    package let cache: ResponseCache
+    private let sharing: ConnectionRecordPublisher?
     private let passwords: PasswordChecker
-    package let tokenKeys: KeyFetcher
+    package let tokenKeys: JWKSFetcher
     let state = Mutex(State())
 
     /// Starts the worker threads, and returns once all of them have initialized.
@@ -50,7 +50,7 @@ package final class WorkerPool: Sendable {
         sharing = options.sharing
         limiter = options.limiter
         passwords = try PasswordChecker()
-        tokenKeys = try KeyFetcher()
+        tokenKeys = try JWKSFetcher()
         cache = options.cache
         if let log = options.accessLog {
             accessLog = try AccessLog(log, workers: options.workers)
@@ -58,9 +58,9 @@ package final class WorkerPool: Sendable {
             accessLog = nil
         }
         let processors = sysconf(Int32(_SC_NPROCESSORS_ONLN))
-        let admission = ClientAdmission(limit: options.limits.clients, seed: .random(in: 0 ... .max))
+        let admission = ClientConnectionLimiter(limit: options.limits.clients, seed: .random(in: 0 ... .max))
         engine = try options.engine.resolved()
-        let tell = { @Sendable [handles] (request: PausedRequest, verdict: CredentialVerdict) in
+        let tell = { @Sendable [handles] (request: SuspendedRequest, verdict: CredentialVerdict) in
             handles[request.worker].post(.proceed(request, .credential(verdict)))
         }
         try passwords.start(tell)
@@ -70,16 +70,16 @@ package final class WorkerPool: Sendable {
             handle.oldestGeneration.store(table.generation, ordering: .relaxed)
             let processor = options.pinsWorkers ? Int32(index % processors) : nil
             let isDesk = index == options.workers
-            let start = WorkerStart(
+            let start = WorkerLauncher(
                 handle: handle, peers: everyone, options: isDesk ? options.ofDesk : options.ofWorker, table: table,
-                admission: isDesk ? ClientAdmission(limit: ProxyLimits.desk.clients, seed: 0) : admission,
+                admission: isDesk ? ClientConnectionLimiter(limit: ProxyLimits.desk.clients, seed: 0) : admission,
                 accessLog: isDesk ? nil : accessLog?.queues[index], passwords: passwords, tokenKeys: tokenKeys)
-            let answer = try WorkerAnswer()
+            let answer = try WorkerStartupResult()
             let engine = isDesk ? .epoll : engine
             let thread = try Thread(name: isDesk ? "cache" : "\(options.threadName)-\(index)") {
                 if let processor { _ = clinux_pin_thread(processor) }
                 switch engine {
-                case .ioUring: start.run(RingEngine.self, answer)
+                case .ioUring: start.run(IOUringEngine.self, answer)
                 case .epoll, .auto: start.run(EpollEngine.self, answer)
                 }
             }
@@ -114,7 +114,7 @@ package final class WorkerPool: Sendable {
     ///
     /// - Parameters:
     ///   - descriptor: The connection's socket. The pool takes ownership of it.
-    ///   - listener: The listener name hash from the peer's `VisitorGreeting`.
+    ///   - listener: The listener name hash from the peer's `HostConnectionPreface`.
     package func serveNode(on descriptor: Int32, listener: UInt64) {
         if desk?.mailbox.post(.takeVisitor(descriptor, listener: listener)) != true { close(descriptor) }
     }
@@ -148,7 +148,7 @@ package final class WorkerPool: Sendable {
     }
 
     /// Applies listener settings to connections accepted from now on, on both existing and future listeners.
-    package func setSettings(_ plan: ListenerSettingsPlan) {
+    package func setSettings(_ plan: ListenerSettingsMap) {
         state.withLock { state in
             state.plan = plan
             for index in state.listeners.indices where !state.listeners[index].isEmpty {
@@ -159,7 +159,7 @@ package final class WorkerPool: Sendable {
     }
 
     /// Resumes a request that was suspended for a rate limit decision.
-    package func proceed(_ request: PausedRequest, _ decision: LimitDecision) {
+    package func proceed(_ request: SuspendedRequest, _ decision: RateLimitDecision) {
         workers[request.worker].post(.proceed(request, .limit(decision)))
     }
 
@@ -204,7 +204,7 @@ package final class WorkerPool: Sendable {
     package func endDeparture() { post(.stayed) }
 
     /// Distributes migrated connections among the workers, which continue serving them.
-    package func takeIn(_ connections: [ArrivingConnection]) {
+    package func takeIn(_ connections: [MigratedConnection]) {
         for (index, worker) in workers.enumerated() {
             let own = stride(from: index, to: connections.count, by: workers.count).map { connections[$0] }
             if !own.isEmpty { post(.takeIn(own), to: worker) }
@@ -246,15 +246,15 @@ package final class WorkerPool: Sendable {
     }
 
     /// The connection migration counters alone, for frequent callers that do not need all of `statistics`.
-    package var moved: MovedConnections {
-        var moved = MovedConnections()
+    package var moved: MovedConnectionCounts {
+        var moved = MovedConnectionCounts()
         for worker in workers { worker.counters.pointee.add(to: &moved) }
         moves.add(to: &moved)
         return moved
     }
 
     /// The counts of connections that were rebuilt after another machine died.
-    package var rebuilt: RebuiltConnections { rebuilds.counts(sharing) }
+    package var rebuilt: RebuiltConnectionCounts { rebuilds.counts(sharing) }
 
     private func post(_ command: WorkerCommand) {
         for worker in workers { post(command, to: worker) }

@@ -5,7 +5,7 @@ import Posix
 /// Ejections are local to a node, because the cause may be that node's own network path, and they expire by themselves.
 package struct OutlierDetector: Sendable {
     /// A backend's cumulative request and failure counts since it was added.
-    package struct Tally: Equatable, Sendable {
+    package struct BackendStats: Equatable, Sendable {
         package var backend: UInt32
         package var requests: Int
         package var failures: Int
@@ -29,7 +29,7 @@ package struct OutlierDetector: Sendable {
         var ejections = 0
         var until = Instant.zero
         /// The backend's counts at the start of the current interval.
-        var tally: Tally?
+        var tally: BackendStats?
     }
 
     private var records: [UInt32: Record] = [:]
@@ -53,15 +53,15 @@ package struct OutlierDetector: Sendable {
 
     /// Compares the backends' failure rates over the interval that ends now, and ejects outliers, the worst first. The
     /// first call only starts the first interval.
-    package mutating func compare(_ tallies: [Tally], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
+    package mutating func compare(_ tallies: [BackendStats], _ policy: EjectionPolicy, at now: Instant) -> [Ejection] {
         // Comparisons only run on failures. Discard an interval that includes a long time without any, because its
         // successes would hide the current failures.
         let isWhole = nextComparison.map { now - $0 < policy.interval } ?? false
         nextComparison = now + policy.interval
-        let parts = tallies.map { tally -> Tally in
+        let parts = tallies.map { tally -> BackendStats in
             let earlier = records[tally.backend]?.tally
             records[tally.backend, default: Record()].tally = tally
-            return Tally(
+            return BackendStats(
                 backend: tally.backend, requests: max(0, tally.requests - (earlier?.requests ?? tally.requests)),
                 failures: max(0, tally.failures - (earlier?.failures ?? tally.failures)))
         }
@@ -74,7 +74,7 @@ package struct OutlierDetector: Sendable {
         }
         let worst = parts.sorted { $0.failurePercent > $1.failurePercent }
         return worst.compactMap { part in
-            let others = Tally(
+            let others = BackendStats(
                 backend: part.backend, requests: all.requests - part.requests, failures: all.failures - part.failures)
             guard part.requests >= policy.minimumRequests, others.requests >= policy.minimumRequests,
                 part.failurePercent > others.failurePercent + policy.excessPercent
@@ -99,6 +99,6 @@ package struct OutlierDetector: Sendable {
     }
 }
 
-extension OutlierDetector.Tally {
+extension OutlierDetector.BackendStats {
     fileprivate var failurePercent: Int { requests == 0 ? 0 : min(100, failures * 100 / requests) }
 }

@@ -7,10 +7,10 @@ package enum PassiveFailure: Sendable, Equatable, CustomStringConvertible {
     case connectTimedOut
     case connectFailed(errno: Int32)
     /// The TCP connection was established, but the TLS handshake or certificate verification failed.
-    case notSecured(ServerFault)
+    case notSecured(OutboundTLSFailure)
     case closedBeforeReply
     case responseTimedOut
-    case invalidResponse(HTTPFault)
+    case invalidResponse(HTTPError)
     /// The backend responded with a status that counts as a failure.
     case status(UInt16)
 

@@ -4,10 +4,10 @@ import Posix
 /// This is plain data that workers read in place.
 package struct RetryPolicy: Equatable, Sendable {
     /// The response statuses after which an idempotent request is retried, if another backend is available.
-    package var statuses: StatusSet
+    package var statuses: ServerErrorStatusSet
     /// The gRPC statuses after which a call that ended before its first response message is retried. By listing them,
     /// the operator declares such calls safe to repeat.
-    package var callStatuses: CallStatusSet
+    package var callStatuses: GRPCStatusSet
     /// The timeout for the response head of one attempt while retries remain. If nil, the upstream's response timeout
     /// applies.
     package var tryTimeout: Nanoseconds?
@@ -21,7 +21,7 @@ package struct RetryPolicy: Equatable, Sendable {
     package var waitForBackend: Nanoseconds
 
     package init(
-        statuses: StatusSet = [502, 503, 504], callStatuses: CallStatusSet = CallStatusSet(),
+        statuses: ServerErrorStatusSet = [502, 503, 504], callStatuses: GRPCStatusSet = GRPCStatusSet(),
         tryTimeout: Nanoseconds? = nil,
         backoff: Nanoseconds = .milliseconds(25), maximumBackoff: Nanoseconds = .milliseconds(250),
         budget: RetryBudget.Settings = RetryBudget.Settings(), hedgeDelay: Nanoseconds? = nil,

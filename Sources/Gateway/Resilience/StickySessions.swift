@@ -38,9 +38,9 @@ package struct StickySessions: Equatable, Sendable {
     /// Returns the cookie value that identifies `backend` within `upstream`.
     package func token(upstream: String, backend: SocketAddress) -> StickyToken {
         let secret = Array((secret ?? "").utf8)
-        let key = NoticeKey(
-            first: SipHash.hash(secret, key: NoticeKey(first: 1, second: 1)),
-            second: SipHash.hash(secret, key: NoticeKey(first: 2, second: 2)))
+        let key = NoticeSigningKey(
+            first: SipHash.hash(secret, key: NoticeSigningKey(first: 1, second: 1)),
+            second: SipHash.hash(secret, key: NoticeSigningKey(first: 2, second: 2)))
         return StickyToken(number: SipHash.hash(Array("\(upstream) \(backend)".utf8), key: key))
     }
 

@@ -8,9 +8,9 @@ import Synchronization
 /// request overtakes another, and none waits while there is capacity.
 struct UpstreamGate: ~Copyable {
     private let underWay = Atomic<Int>(0)
-    private let line = Mutex(WaitingLine())
+    private let line = Mutex(RequestQueue())
     /// The probing state, which is consulted only while no backend is reachable.
-    private let outage = Mutex(Outage())
+    private let outage = Mutex(OutageProber())
     /// A copy of the queue's length that can be read without the lock.
     private let waitingCount = Atomic<Int>(0)
     /// The number of requests that were rejected because the queue was full.
@@ -36,30 +36,30 @@ struct UpstreamGate: ~Copyable {
     }
 
     /// Adds a request to the queue. Returns nil if the queue is full.
-    borrowing func wait(worker: Int, request: RequestSlot, _ limits: LoadLimits) -> WaitingLine.Waiter? {
+    borrowing func wait(worker: Int, request: RequestSlot, _ limits: LoadLimits) -> RequestQueue.Waiter? {
         let waiter = withLine { $0.enter(worker: worker, request: request, limit: limits.queue) }
         if waiter == nil { refused.add(1, ordering: .relaxed) }
         return waiter
     }
 
     /// Returns a woken request that found no capacity to its original position in the queue.
-    borrowing func waitOn(_ waiter: WaitingLine.Waiter) { withLine { $0.goBack(waiter) } }
+    borrowing func waitOn(_ waiter: RequestQueue.Waiter) { withLine { $0.goBack(waiter) } }
 
     borrowing func giveUp(_ ticket: UInt64) { _ = withLine { $0.leave(ticket) } }
 
     /// Removes and returns the oldest queued request, if any. Callers must dequeue after releasing a permit, and check
     /// for capacity after enqueueing. The memory fences ensure that at least one side sees the other, so that no wakeup
     /// is lost.
-    borrowing func call() -> WaitingLine.Waiter? {
+    borrowing func call() -> RequestQueue.Waiter? {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         return waiting == 0 ? nil : withLine { $0.call() }
     }
 
-    borrowing func withOutage<Result: Sendable>(_ body: (inout Outage) -> Result) -> Result {
+    borrowing func withOutage<Result: Sendable>(_ body: (inout OutageProber) -> Result) -> Result {
         outage.withLock { body(&$0) }
     }
 
-    private borrowing func withLine<Result: Sendable>(_ body: (inout WaitingLine) -> Result) -> Result {
+    private borrowing func withLine<Result: Sendable>(_ body: (inout RequestQueue) -> Result) -> Result {
         let result = line.withLock { line in
             defer { waitingCount.store(line.count, ordering: .relaxed) }
             return body(&line)

@@ -12,7 +12,7 @@ package struct BackendCounters: ~Copyable, Sendable {
     /// failure.
     package let failures = Atomic<Int>(0)
     package let failuresInARow = Atomic<Int>(0)
-    private let failureKinds = CaseCounters<PassiveFailure.Kind>()
+    private let failureKinds = EnumCounters<PassiveFailure.Kind>()
     package let ejections = Atomic<Int>(0)
     private let avoidedUntil = Atomic<UInt64>(0)
     private let ejectedUntil = Atomic<UInt64>(0)

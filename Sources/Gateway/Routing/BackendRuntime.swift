@@ -8,9 +8,9 @@ package final class BackendRuntime: Sendable {
     /// The reason why the backend was last avoided, for status reports. It is written rarely.
     private let lastFailure = Mutex<PassiveFailure?>(nil)
     private let lastEjection = Mutex<EjectionCause?>(nil)
-    private let failureLines = Mutex(LogPace())
+    private let failureLines = Mutex(LogThrottle())
     /// The backend's usability in the newest routing table.
-    private let standing = Mutex(Standing.out)
+    private let standing = Mutex(Usability.out)
 
     init() {
         let pointer = UnsafeMutablePointer<BackendCounters>.allocate(capacity: 1)
@@ -24,7 +24,7 @@ package final class BackendRuntime: Sendable {
     }
 
     /// Whether a routing table sends requests to a backend.
-    enum Standing {
+    enum Usability {
         case out
         /// The backend gets requests although health checks cannot reach it, because they reach no other backend
         /// either.
@@ -33,7 +33,7 @@ package final class BackendRuntime: Sendable {
     }
 
     /// Records the backend's usability in a new routing table, and updates the counters if it has changed.
-    func note(_ standing: Standing, since now: Instant) {
+    func note(_ standing: Usability, since now: Instant) {
         let before = self.standing.withLock { known in
             defer { known = standing }
             return known

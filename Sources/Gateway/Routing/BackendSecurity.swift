@@ -3,12 +3,12 @@ import TLS
 /// How connections to the backends of an upstream are secured.
 package enum BackendSecurity: Hashable, Sendable {
     case plain
-    case tls(TLSClient)
+    case tls(TLSClientContext)
     /// This node cannot load the upstream's TLS files, for the given reason. The backends get no requests; there is no
     /// fallback to plaintext.
     case unusable(String)
 
-    package var client: TLSClient? {
+    package var client: TLSClientContext? {
         switch self {
         case .tls(let client): client
         case .plain, .unusable: nil
@@ -25,12 +25,12 @@ package enum BackendSecurity: Hashable, Sendable {
 
 /// The TLS clients for all upstreams, built from this node's certificate files. Upstreams with equal TLS settings share
 /// one client.
-package struct BackendSecurities: Sendable {
+package struct BackendSecurityTable: Sendable {
     private let bySettings: [TLSClientSettings: BackendSecurity]
 
     package init(_ bySettings: [TLSClientSettings: BackendSecurity]) { self.bySettings = bySettings }
 
-    package static let none = BackendSecurities([:])
+    package static let none = BackendSecurityTable([:])
 
     /// - Parameter name: The backend's host name, if it has one.
     package func security(of upstream: Upstream, named name: String?) -> BackendSecurity {

@@ -9,7 +9,7 @@ struct ClientRules {
     let timeouts: ClientTimeouts
     /// Whether a client that half-closes its connection still gets its response.
     let mayHalfClose: Bool
-    let forwardedField: ForwardedField
+    let forwardedField: ClientAddressField
     let trustedProxies: UnsafeBufferPointer<IPNetwork>
 
     init(_ policy: ClientPolicy) {
@@ -46,7 +46,7 @@ struct ClientRules {
 
     /// Returns the forwarding field that is trusted from `peer`, or nil if `peer` is not a trusted proxy.
     @inline(__always)
-    func trustedField(of peer: IPAddress) -> ForwardedField? {
+    func trustedField(of peer: IPAddress) -> ClientAddressField? {
         if trustedProxies.isEmpty { return nil }
         return trustedProxies.contains { $0.contains(peer) } ? forwardedField : nil
     }

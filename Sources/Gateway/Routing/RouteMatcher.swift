@@ -5,14 +5,14 @@
 struct RouteMatcher {
     /// The candidate routes for one host and path. A list is needed only for several routes, conditions or an exact
     /// match.
-    private struct Choices {
-        var choices: UnsafeBufferPointer<Choice>
+    private struct CandidateList {
+        var choices: UnsafeBufferPointer<Candidate>
         /// The table value for the same host's next shorter path, which is tried if no candidate matches.
         var parent: Int32
         var parentLength: Int32
     }
 
-    private struct Choice {
+    private struct Candidate {
         var target: Int32
         var isExact: Bool
         /// Whether the next candidate in the list is equally specific.
@@ -30,8 +30,8 @@ struct RouteMatcher {
 
     /// Maps host and path to a route plan index or, for values from -2 downward, to the candidate list at index `-2 -
     /// value`.
-    private let places: PlaceTable
-    private let choices: UnsafeBufferPointer<Choices>
+    private let places: PathTable
+    private let choices: UnsafeBufferPointer<CandidateList>
     private let hasHosts: Bool
     private let hasRoutesForEveryHost: Bool
     /// The length of the longest name after `*.`, which bounds the suffixes of a host that need a lookup.
@@ -39,28 +39,28 @@ struct RouteMatcher {
 
     /// Builds the matcher. Plan indices number all pairs of route and path, in the order of the routes and then of
     /// their paths.
-    init(_ routes: [Route], in memory: PlanMemory) {
-        var found: [PlaceTable.Key: [(rank: Int, choice: Choice)]] = [:]
+    init(_ routes: [Route], in memory: MemoryArena) {
+        var found: [PathTable.Key: [(rank: Int, choice: Candidate)]] = [:]
         found.reserveCapacity(routes.count)
         var target: Int32 = 0
-        var known: [RouteConditions.Source: UnsafePointer<RouteConditions>] = [:]
+        var known: [RouteConditions.Settings: UnsafePointer<RouteConditions>] = [:]
         for route in routes {
-            let conditions = RouteConditions.Source(route).map { source in
+            let conditions = RouteConditions.Settings(route).map { source in
                 let conditions = known[source] ?? memory.copy(RouteConditions(source, in: memory))
                 known[source] = conditions
                 return conditions
             }
-            let choice = { Choice(target: target, isExact: route.pathType == .exact, conditions: conditions) }
+            let choice = { Candidate(target: target, isExact: route.pathType == .exact, conditions: conditions) }
             for path in route.paths {
                 for (scope, host) in route.hosts.flatMap({ $0.scopes(ofEvery: route.everyHost) }) {
-                    found[PlaceTable.Key(scope, host: host, path: path), default: []].append((route.rank, choice()))
+                    found[PathTable.Key(scope, host: host, path: path), default: []].append((route.rank, choice()))
                 }
                 target += 1
             }
         }
-        var values: [PlaceTable.Key: Int32] = [:]
+        var values: [PathTable.Key: Int32] = [:]
         values.reserveCapacity(found.count)
-        var withChoices: [PlaceTable.Key] = []
+        var withChoices: [PathTable.Key] = []
         for (key, choices) in found {
             if choices.count == 1, !choices[0].choice.isExact, choices[0].choice.conditions == nil {
                 values[key] = choices[0].choice.target
@@ -80,11 +80,11 @@ struct RouteMatcher {
                         one.rank == next.rank && one.choice.isExact == next.choice.isExact
                 }
                 let parent = sequence(first: key, next: \.parent).dropFirst().first { values[$0] != nil }
-                return Choices(
+                return CandidateList(
                     choices: memory.copy(sorted.map(\.choice)), parent: parent.flatMap { values[$0] } ?? Self.nothing,
                     parentLength: Int32(parent?.pathLength ?? 0))
             })
-        places = PlaceTable(values.map { (key: $0.key, value: $0.value) }, in: memory)
+        places = PathTable(values.map { (key: $0.key, value: $0.value) }, in: memory)
         hasHosts = routes.contains { $0.hosts != [.any] }
         hasRoutesForEveryHost = routes.contains(where: \.everyHost)
         longestWildcard = routes.lazy.flatMap(\.hosts).map(\.wildcardLength).max() ?? 0
@@ -95,7 +95,7 @@ struct RouteMatcher {
     /// - Parameter isPreferred: Breaks ties between equally specific routes. In a valid configuration, routes tie only
     ///   under a `PathInterpretation` that makes their paths equal.
     func target(
-        of request: MatchedRequest, _ fields: borrowing FieldTable,
+        of request: RouteMatchInput, _ fields: borrowing FieldTable,
         preferring isPreferred: (Int32) -> Bool = { _ in true }
     ) -> Int32? {
         let name = UnsafeRawBufferPointer(rebasing: request.source[request.head.host.range])
@@ -108,7 +108,7 @@ struct RouteMatcher {
         }
         var position = max(1, host.byteCount - longestWildcard - 1)
         while position < host.byteCount {
-            if Scan.byte(host, position) == .period,
+            if ByteScanner.byte(host, position) == .period,
                 let own = best(.wildcard, host, from: position + 1, request, fields, isPreferred)
             {
                 return RouteMatcher.nearer(own, common)
@@ -127,7 +127,7 @@ struct RouteMatcher {
 
     @inline(__always)
     private func best(
-        _ scope: PlaceTable.Scope, _ host: RawSpan, from start: Int, _ request: MatchedRequest,
+        _ scope: PathTable.HostScope, _ host: RawSpan, from start: Int, _ request: RouteMatchInput,
         _ fields: borrowing FieldTable, _ isPreferred: (Int32) -> Bool
     ) -> Match? {
         let path = request.path
@@ -137,7 +137,7 @@ struct RouteMatcher {
     }
 
     private func choose(
-        _ found: PlaceTable.Found, _ request: MatchedRequest, _ fields: borrowing FieldTable,
+        _ found: PathTable.Match, _ request: RouteMatchInput, _ fields: borrowing FieldTable,
         _ isPreferred: (Int32) -> Bool
     ) -> Match? {
         var (value, length) = (found.value, found.length)
@@ -166,7 +166,7 @@ extension HostPattern {
         }
     }
 
-    fileprivate func scopes(ofEvery everyHost: Bool) -> [(PlaceTable.Scope, String)] {
+    fileprivate func scopes(ofEvery everyHost: Bool) -> [(PathTable.HostScope, String)] {
         switch self {
         case .exact(let name): [(.exact, name)]
         case .wildcard(let name): [(.wildcard, name)]

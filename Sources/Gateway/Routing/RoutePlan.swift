@@ -50,17 +50,17 @@ struct RoutePlan {
     /// The number of segments in the route's path.
     let segments: Int
 
-    private(set) var addresses: UnsafePointer<AddressRules>?
+    private(set) var addresses: UnsafePointer<ClientAddressRules>?
     private(set) var cors: UnsafePointer<CORSRules>?
-    private(set) var answer: UnsafePointer<RouteAnswer>?
+    private(set) var answer: UnsafePointer<RouteLocalResponse>?
     let split: UnsafePointer<WeightedSplit>?
     let rewrite: UnsafePointer<PathRewrite>?
     let requestHeaders: UnsafePointer<HeaderRules>?
     private(set) var responseHeaders: UnsafePointer<HeaderRules>?
-    private(set) var securityFields: UnsafePointer<SecurityFields>?
+    private(set) var securityFields: UnsafePointer<SecurityHeaders>?
     private(set) var errorPages: UnsafePointer<ErrorPages>?
     private(set) var mirror: UnsafePointer<MirrorRules>?
-    private(set) var limits: UnsafePointer<LimitRules>?
+    private(set) var limits: UnsafePointer<RateLimitRules>?
     let access: UnsafePointer<AccessRules>?
     let compression: UnsafePointer<CompressionRules>?
     let cache: UnsafePointer<CacheRules>?
@@ -72,9 +72,9 @@ struct RoutePlan {
     ///   - providers: All configured auth providers.
     ///   - issuers: The JWT issuers, by auth provider name.
     init(
-        _ route: Route, path: String, targets: TargetPlan.Targets, clients: ClientRules, runtime: RouteRuntime,
-        limits: [String: CountedLimit], providers: [AuthProvider], issuers: [String: TokenIssuer],
-        in memory: PlanMemory
+        _ route: Route, path: String, targets: RouteTargetMap.RouteTargets, clients: ClientRules, runtime: RouteRuntime,
+        limits: [String: RateLimitWithStats], providers: [AuthProvider], issuers: [String: JWTIssuer],
+        in memory: MemoryArena
     ) {
         let behavior = route.behavior
         var features: Features = behavior.accessLog ? [] : .unlogged
@@ -90,12 +90,12 @@ struct RoutePlan {
             return memory.copy(policy)
         }
         addresses = made(.addresses, if: !behavior.allow.isEmpty || !behavior.deny.isEmpty) {
-            AddressRules(allow: behavior.allow, deny: behavior.deny, in: memory)
+            ClientAddressRules(allow: behavior.allow, deny: behavior.deny, in: memory)
         }
         cors = behavior.cors.flatMap { cors in
             made(.cors, if: true, needsFacts: { _ in true }) { CORSRules(cors, in: memory) }
         }
-        answer = RouteAnswer(route.action, in: memory).map { memory.copy($0) }
+        answer = RouteLocalResponse(route.action, in: memory).map { memory.copy($0) }
         if answer != nil { features.formUnion([.answer, .facts]) }
         split = route.action.shares.flatMap { shares in
             made(.split, if: shares.count > 1) { WeightedSplit(shares, targets: targets.upstreams, in: memory) }
@@ -113,7 +113,7 @@ struct RoutePlan {
             HeaderRules(behavior.responseHeaders, in: memory)
         }
         securityFields = made(.securityHeaders, if: behavior.securityHeaders) {
-            SecurityFields(besides: behavior.responseHeaders, in: memory)
+            SecurityHeaders(besides: behavior.responseHeaders, in: memory)
         }
         errorPages = made(.errorPages, if: !behavior.errors.isEmpty, needsFacts: { !$0.areFixed }) {
             ErrorPages(behavior.errors, in: memory)
@@ -136,7 +136,7 @@ struct RoutePlan {
         // A concurrency limit requests variables, because only requests with variables get the cleanup that releases
         // the limit at their end.
         self.limits = made(.rateLimits, if: !own.isEmpty, needsFacts: \.countsUnderWay) {
-            LimitRules(own, route: route.label, in: memory)
+            RateLimitRules(own, route: route.label, in: memory)
         }
         self.features = features
         target = targets.upstreams.first ?? -1
@@ -148,7 +148,7 @@ struct RoutePlan {
 
     static let refusalToNodes: UInt16 = 421
     /// The response to a peer fetch that this node does not serve. It is never deallocated.
-    private nonisolated(unsafe) static let refusal = copied([RouteAnswer.given(refusalToNodes, nil)]).baseAddress
+    private nonisolated(unsafe) static let refusal = copied([RouteLocalResponse.given(refusalToNodes, nil)]).baseAddress
 
     /// The plan for peer cache fetches, which only fetches and stores responses. The node that the client connected to
     /// applies access rules and per-client response changes.

@@ -5,17 +5,17 @@ struct Router {
         /// The index in `RoutingTable.plans` of the matching route and path.
         var target: Int32
         /// An ambiguity in the request's path. If it is set, the request is refused.
-        var conflict: ReadingCheck.Conflict?
+        var conflict: PathAmbiguityCheck.Conflict?
     }
 
     private let matcher: RouteMatcher
-    private let readings: ReadingCheck?
+    private let readings: PathAmbiguityCheck?
     /// For each route plan, whether the gateway responds to CORS preflights itself.
     private let hasCORS: UnsafeBufferPointer<Bool>
 
-    init(_ routes: [Route], rateLimits: [RateLimit], in memory: PlanMemory) {
+    init(_ routes: [Route], rateLimits: [RateLimit], in memory: MemoryArena) {
         matcher = RouteMatcher(routes, in: memory)
-        readings = ReadingCheck(routes, rateLimits: rateLimits, matcher: matcher, in: memory)
+        readings = PathAmbiguityCheck(routes, rateLimits: rateLimits, matcher: matcher, in: memory)
         hasCORS = memory.copy(routes.flatMap { repeatElement($0.behavior.cors != nil, count: $0.paths.count) })
     }
 
@@ -27,7 +27,7 @@ struct Router {
     func route(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
     ) -> Decision? {
-        let request = MatchedRequest(
+        let request = RouteMatchInput(
             head: head, source: source, listener: listener, path: head.normalPath(of: source, fields))
         if head.traits.method == .options, let target = preflightTarget(of: request, fields) {
             return Decision(target: target)
@@ -44,9 +44,9 @@ struct Router {
     /// preflights on that route. Any client can send a preflight, so it must not reach a backend without meeting the
     /// route's conditions itself.
     @inline(never)
-    private func preflightTarget(of request: MatchedRequest, _ fields: borrowing FieldTable) -> Int32? {
+    private func preflightTarget(of request: RouteMatchInput, _ fields: borrowing FieldTable) -> Int32? {
         var announced = request
-        announced.announcedMethod = RequestOrigin.announcedMethod(request.head, of: request.source, fields)
+        announced.announcedMethod = CORSRequestFields.announcedMethod(request.head, of: request.source, fields)
         guard announced.announcedMethod != nil, let target = matcher.target(of: announced, fields) else { return nil }
         return hasCORS[Int(target)] ? target : nil
     }

@@ -26,11 +26,11 @@ package final class RoutingTable: @unchecked Sendable {
     /// Retains the runtimes that the backend slots point to without a reference count.
     private let runtimes: [BackendRuntime]
     private let upstreamRuntimes: [UpstreamRuntime]
-    private let securing: [TLSClient]
+    private let securing: [TLSClientContext]
     private let routeRuntimes: [RouteRuntime]
-    private let limits: [String: CountedLimit]
-    let issuers: [String: TokenIssuer]
-    private let memory = PlanMemory()
+    private let limits: [String: RateLimitWithStats]
+    let issuers: [String: JWTIssuer]
+    private let memory = MemoryArena()
     /// The number of workers for which counters are allocated.
     let workers: Int
 
@@ -44,13 +44,13 @@ package final class RoutingTable: @unchecked Sendable {
     ///   - isUsable: Whether a backend accepts requests, given its administrative mode and health verdict.
     package init(
         _ configuration: GatewayConfiguration, generation: UInt64, registry: inout RuntimeRegistry,
-        oldestAdopted: UInt64, now: Instant = .now(), securities: BackendSecurities = .none,
-        doubted: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cacheNodes: CacheNodes = .none,
+        oldestAdopted: UInt64, now: Instant = .now(), securities: BackendSecurityTable = .none,
+        doubted: Set<BackendKey> = [], consumers: ConsumerDirectory = .none, cacheNodes: CachePeers = .none,
         isUsable: (BackendKey) -> Bool
     ) {
         var runtimes: [BackendRuntime] = []
         var upstreamRuntimes: [UpstreamRuntime] = []
-        var securing: [TLSClient] = []
+        var securing: [TLSClientContext] = []
         var bound = 0
         let tables = configuration.upstreams.enumerated().map { index, upstream in
             let isNew = registry.measures(upstream: upstream.name) == nil
@@ -81,7 +81,7 @@ package final class RoutingTable: @unchecked Sendable {
         }
         let routeRuntimes = configuration.routes.map { registry.route($0.label, generation: generation) }
         let limits = configuration.rateLimits.map { limit in
-            (limit.name, CountedLimit(limit: limit, tally: registry.limit(limit.name, generation: generation)))
+            (limit.name, RateLimitWithStats(limit: limit, tally: registry.limit(limit.name, generation: generation)))
         }
         let issuers = configuration.authProviders.compactMap { provider in
             registry.issuer(of: provider, generation: generation).map { (provider.name, $0) }
@@ -105,7 +105,7 @@ package final class RoutingTable: @unchecked Sendable {
         workers = registry.workers
         runtimeIDBound = bound
         upstreamNames = configuration.upstreams.map(\.name)
-        let plan = TargetPlan(configuration)
+        let plan = RouteTargetMap(configuration)
         targets = copied(tables + plan.copies.map { tables[Int($0.upstream)].overridden(by: $0.policy) })
         upstreams = UnsafeBufferPointer(rebasing: targets[..<tables.count])
         clients = ClientRules(configuration.clients)
@@ -177,7 +177,7 @@ extension UpstreamTable {
         var slots: [UInt16] = []
         var cumulative: [UInt32] = []
         switch upstream.algorithm {
-        case .roundRobin, .weighted: slots = SmoothSchedule.period(weights: usableWeights)
+        case .roundRobin, .weighted: slots = SmoothWeightedRoundRobin.period(weights: usableWeights)
         case .random:
             var sum: UInt32 = 0
             for weight in usableWeights {
@@ -194,7 +194,7 @@ extension UpstreamTable {
             index: index, timeouts: upstream.timeouts, introduces: upstream.proxyProtocol, retries: upstream.retries,
             retry: upstream.retry,
             slowStart: upstream.slowStart,
-            sticky: upstream.sticky.flatMap { StickyTable($0, upstream: upstream.name, backends: backends) },
+            sticky: upstream.sticky.flatMap { StickySessionTable($0, upstream: upstream.name, backends: backends) },
             ejection: upstream.ejection,
             limits: upstream.limits, roomPerBackend: upstream.limits.requestsPerBackend ?? .max, gate: runtime.gate,
             algorithm: upstream.algorithm,

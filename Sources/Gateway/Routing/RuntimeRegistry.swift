@@ -8,18 +8,18 @@ import Synchronization
 /// adopted a later table, and it has no request in flight. A worker does not touch a backend's counters after finishing
 /// its last request there.
 package struct RuntimeRegistry: ~Copyable {
-    private struct Held<Runtime> {
+    private struct Entry<Runtime> {
         let runtime: Runtime
         let id: UInt32
         /// The generation of the newest routing table that refers to the runtime.
         var generation: UInt64
     }
 
-    private var backends: [BackendKey: Held<BackendRuntime>] = [:]
-    private var upstreams: [String: Held<UpstreamRuntime>] = [:]
-    private var routes: [String: Held<RouteRuntime>] = [:]
-    private var limits: [String: Held<LimitTally>] = [:]
-    private var issuers: [String: Held<TokenIssuer>] = [:]
+    private var backends: [BackendKey: Entry<BackendRuntime>] = [:]
+    private var upstreams: [String: Entry<UpstreamRuntime>] = [:]
+    private var routes: [String: Entry<RouteRuntime>] = [:]
+    private var limits: [String: Entry<RateLimitStats>] = [:]
+    private var issuers: [String: Entry<JWTIssuer>] = [:]
     private var freeIDs: [UInt32] = []
     private var nextID: UInt32 = 0
     private let firstStep: Int
@@ -42,7 +42,7 @@ package struct RuntimeRegistry: ~Copyable {
         let id = freeIDs.popLast() ?? nextID
         if id == nextID { nextID += 1 }
         let runtime = BackendRuntime()
-        backends[key] = Held(runtime: runtime, id: id, generation: generation)
+        backends[key] = Entry(runtime: runtime, id: id, generation: generation)
         return (runtime, id)
     }
 
@@ -53,31 +53,31 @@ package struct RuntimeRegistry: ~Copyable {
         }
         // The peer cache worker needs a block of counters too.
         let runtime = UpstreamRuntime(firstStep: firstStep, workers: workers + 1)
-        upstreams[name] = Held(runtime: runtime, id: 0, generation: generation)
+        upstreams[name] = Entry(runtime: runtime, id: 0, generation: generation)
         return runtime
     }
 
     /// - Parameter label: The route's label, which is unique within a routing table.
     mutating func route(_ label: String, generation: UInt64) -> RouteRuntime {
         let runtime = routes[label]?.runtime ?? RouteRuntime(workers: workers)
-        routes[label] = Held(runtime: runtime, id: 0, generation: generation)
+        routes[label] = Entry(runtime: runtime, id: 0, generation: generation)
         return runtime
     }
 
-    mutating func limit(_ name: String, generation: UInt64) -> LimitTally {
-        let tally = limits[name]?.runtime ?? LimitTally()
-        limits[name] = Held(runtime: tally, id: 0, generation: generation)
+    mutating func limit(_ name: String, generation: UInt64) -> RateLimitStats {
+        let tally = limits[name]?.runtime ?? RateLimitStats()
+        limits[name] = Entry(runtime: tally, id: 0, generation: generation)
         return tally
     }
 
     /// Returns the issuer for a JWT auth provider, or nil for any other kind of provider. A change of settings creates
     /// a new issuer.
-    mutating func issuer(of provider: AuthProvider, generation: UInt64) -> TokenIssuer? {
+    mutating func issuer(of provider: AuthProvider, generation: UInt64) -> JWTIssuer? {
         guard case .token(let settings) = provider.kind else { return nil }
         let known = issuers[provider.name]?.runtime
         let issuer = known?.settings == settings ? known : nil
-        let present = issuer ?? TokenIssuer(name: provider.name, settings)
-        issuers[provider.name] = Held(runtime: present, id: 0, generation: generation)
+        let present = issuer ?? JWTIssuer(name: provider.name, settings)
+        issuers[provider.name] = Entry(runtime: present, id: 0, generation: generation)
         return present
     }
 
@@ -85,10 +85,10 @@ package struct RuntimeRegistry: ~Copyable {
     package func runtime(_ key: BackendKey) -> BackendRuntime? { backends[key]?.runtime }
 
     /// Returns the statistics of an upstream that is in a current or recent routing table.
-    package func measures(upstream: String) -> UpstreamMeasures? { upstreams[upstream]?.runtime.measures }
+    package func measures(upstream: String) -> UpstreamStats? { upstreams[upstream]?.runtime.measures }
 
     /// Returns the statistics of a route that is in a current or recent routing table.
-    package func measures(route label: String) -> RouteMeasures? { routes[label]?.runtime.measures }
+    package func measures(route label: String) -> RouteStats? { routes[label]?.runtime.measures }
 
     /// Returns the number of requests that a rate limit has refused, or would have refused in a dry run.
     package func refusals(limit name: String) -> UInt64 {

@@ -25,7 +25,7 @@ final class UpstreamRuntime: @unchecked Sendable {
         gate.initialize(to: UpstreamGate())
         cursor = .allocate(capacity: 1)
         cursor.initialize(to: Atomic(firstStep))
-        let count = workers * UpstreamCells.count
+        let count = workers * UpstreamCounters.count
         let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
         cells = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
         for index in 0..<count { (cells + index).initialize(to: Atomic(0)) }
@@ -36,7 +36,7 @@ final class UpstreamRuntime: @unchecked Sendable {
         gate.deallocate()
         cursor.deinitialize(count: 1)
         cursor.deallocate()
-        cells.deinitialize(count: workers * UpstreamCells.count)
+        cells.deinitialize(count: workers * UpstreamCounters.count)
         UnsafeMutableRawPointer(cells).deallocate()
     }
 
@@ -54,9 +54,9 @@ final class UpstreamRuntime: @unchecked Sendable {
     }
 
     /// The sum of the counters of all workers.
-    var measures: UpstreamMeasures {
-        var total = UpstreamMeasures()
-        for worker in 0..<workers { total.add(UpstreamCells(cells, worker: worker).snapshot) }
+    var measures: UpstreamStats {
+        var total = UpstreamStats()
+        for worker in 0..<workers { total.add(UpstreamCounters(cells, worker: worker).snapshot) }
         total.retriesRefused = retriesRefused.load(ordering: .relaxed)
         total.waiting = gate.pointee.waiting
         total.refused = gate.pointee.refused.load(ordering: .relaxed)
@@ -68,7 +68,7 @@ final class UpstreamRuntime: @unchecked Sendable {
     ///
     /// - Parameter active: The number of requests in flight at the upstream.
     func takeRetry(_ settings: RetryBudget.Settings, active: Int, at now: Instant) -> Bool {
-        let finished = (0..<workers).reduce(0) { $0 + UpstreamCells(cells, worker: $1).requests }
+        let finished = (0..<workers).reduce(0) { $0 + UpstreamCounters(cells, worker: $1).requests }
         let isTaken = budget.withLock { $0.take(settings, requests: finished + active, at: now) }
         if !isTaken { retriesRefused.add(1, ordering: .relaxed) }
         return isTaken
@@ -78,7 +78,7 @@ final class UpstreamRuntime: @unchecked Sendable {
     /// only when a comparison of failure rates is due.
     func ejections(
         after failure: PassiveFailure, of backend: UInt32, inARow count: Int, among backends: Int,
-        _ policy: EjectionPolicy, at now: Instant, tallies: () -> [OutlierDetector.Tally]
+        _ policy: EjectionPolicy, at now: Instant, tallies: () -> [OutlierDetector.BackendStats]
     ) -> [OutlierDetector.Ejection] {
         outliers.withLock { detector in
             let one = detector.failed(backend, inARow: count, last: failure, among: backends, policy, at: now)

@@ -2,7 +2,7 @@ import Posix
 import Synchronization
 
 /// The option that remains for a request when the load balancer finds no available backend.
-package enum Remainder: Equatable, Sendable {
+package enum BackendFallback: Equatable, Sendable {
     /// The backend at this index is being avoided after a recent failure, but it is reachable and can be used.
     case suspected(Int32)
     /// All reachable backends that the request has not tried are at their concurrency limit.
@@ -203,7 +203,7 @@ extension UpstreamTable {
     /// Returns the remaining option for a request for which `pick` found no backend. Avoided backends are used here: a
     /// suspicion helps to choose among backends, but is never a reason to refuse service. This is too slow to call for
     /// every request.
-    package func remainder(from start: UInt64, tried: TriedBackends) -> Remainder {
+    package func remainder(from start: UInt64, tried: TriedBackends) -> BackendFallback {
         if backends.isEmpty { return .unreachable(since: emptySince) }
         let start = Int(start % UInt64(backends.count))
         let reachable = primary(from: start) { isUsable($0, tried) && isReachable($0) }

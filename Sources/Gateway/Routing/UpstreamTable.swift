@@ -19,7 +19,7 @@ package struct UpstreamTable {
     private(set) var retry: RetryPolicy
     /// The time over which a recovered backend ramps up to its full share of requests. Zero disables slow start.
     let slowStart: Nanoseconds
-    let sticky: StickyTable?
+    let sticky: StickySessionTable?
     let ejection: EjectionPolicy
     let limits: LoadLimits
     /// The per-backend concurrency limit from `limits`, or `Int.max` if there is none.
@@ -40,7 +40,7 @@ package struct UpstreamTable {
     /// The start of the upstream's per-worker counters; see `UpstreamCounters`.
     let cells: UnsafeMutablePointer<Atomic<UInt64>>
 
-    func overridden(by route: RoutePolicy) -> UpstreamTable {
+    func overridden(by route: RouteUpstreamOverrides) -> UpstreamTable {
         var table = self
         table.timeouts = timeouts.overridden(by: route.timeouts)
         table.retries = route.retries ?? retries
@@ -57,9 +57,9 @@ package struct UpstreamTable {
 
     /// Each backend's request and failure counts, for outlier detection. This allocates, so do not use it on the hot
     /// path.
-    var tallies: [OutlierDetector.Tally] {
+    var tallies: [OutlierDetector.BackendStats] {
         backends.map { backend in
-            OutlierDetector.Tally(
+            OutlierDetector.BackendStats(
                 backend: backend.runtimeID, requests: backend.counters.pointee.requests.load(ordering: .relaxed),
                 failures: backend.counters.pointee.failures.load(ordering: .relaxed))
         }
@@ -78,8 +78,8 @@ package struct BackendSlot {
     package let isBackup: Bool
     package let counters: BackendCountersReference
     /// The TLS client for connections to the backend, or nil for plaintext. The routing table keeps it alive.
-    package let security: Unmanaged<TLSClient>?
-    let version: BackendVersion
+    package let security: Unmanaged<TLSClientContext>?
+    let version: BackendHTTPVersion
     /// Identifies the backend across routing tables, as the index of its connection pool.
     package let runtimeID: UInt32
 }

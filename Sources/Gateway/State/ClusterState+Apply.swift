@@ -3,7 +3,7 @@ import Raft
 
 extension ClusterState {
     /// Applies one command. A refused command changes nothing.
-    package mutating func apply(_ command: Command) -> Outcome {
+    package mutating func apply(_ command: ClusterCommand) -> CommandOutcome {
         switch command {
         case .applyConfiguration(let change): apply(change)
         case .setBackendMode(let change): apply(change)
@@ -32,13 +32,13 @@ extension ClusterState {
         }
     }
 
-    private mutating func keep(_ secret: String) -> Outcome {
+    private mutating func keep(_ secret: String) -> CommandOutcome {
         guard stickySecret == nil else { return .unchanged }
         stickySecret = secret
         return .applied
     }
 
-    private mutating func raise(to level: FeatureLevel, author: String, at time: WallTime) -> Outcome {
+    private mutating func raise(to level: FeatureLevel, author: String, at time: WallTime) -> CommandOutcome {
         guard self.level < level else { return .unchanged }
         self.level = level
         journal.hasPlacesForEachGroup = level >= .second
@@ -46,7 +46,7 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func apply(_ change: ConfigurationChange) -> Outcome {
+    private mutating func apply(_ change: ConfigurationChange) -> CommandOutcome {
         if let expected = change.expectedRevision, expected != revision {
             return .refused(.revisionConflict(expected: expected, current: revision))
         }
@@ -75,7 +75,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func apply(_ change: BackendModeChange) -> Outcome {
+    private mutating func apply(_ change: BackendModeChange) -> CommandOutcome {
         guard let record = backends[change.backend] else {
             let upstreamExists = backends.keys.contains { $0.upstream == change.backend.upstream }
             return .refused(
@@ -89,7 +89,7 @@ extension ClusterState {
 
     /// Applies a node's health verdicts. Verdicts for backends that a newer configuration has removed are ignored,
     /// because the reporting node had not seen that configuration yet.
-    private mutating func apply(_ report: HealthReportChange) -> Outcome {
+    private mutating func apply(_ report: HealthReportChange) -> CommandOutcome {
         if aims[report.node] == .removed { return .refused(.member(.removedBefore(report.node))) }
         var changed = false
         for change in report.changes where backends[change.backend] != nil {
@@ -99,7 +99,7 @@ extension ClusterState {
         return changed ? .applied : .unchanged
     }
 
-    mutating func forgetReports(of nodes: [NodeID], at time: WallTime) -> Outcome {
+    mutating func forgetReports(of nodes: [NodeID], at time: WallTime) -> CommandOutcome {
         var changed = false
         for key in backends.keys.sorted() {
             for node in nodes where setVerdict(nil, of: node, on: key, at: time) { changed = true }
@@ -123,7 +123,7 @@ extension ClusterState {
         return true
     }
 
-    private mutating func apply(_ record: LeaderRecord) -> Outcome {
+    private mutating func apply(_ record: LeaderRecord) -> CommandOutcome {
         if let leader {
             if record.term < leader.term { return .refused(.staleTerm(record.term, current: leader.term)) }
             if record.term == leader.term { return .unchanged }
@@ -133,7 +133,7 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func apply(_ record: VirtualAddressRecord) -> Outcome {
+    private mutating func apply(_ record: VirtualAddressRecord) -> CommandOutcome {
         if let current = virtualAddressHolder {
             if record.term < current.term { return .refused(.staleTerm(record.term, current: current.term)) }
             // A release is final within its term, so a claim that follows it must have been reordered in transit.
@@ -153,12 +153,12 @@ extension ClusterState {
 
     /// Only records the transfer request in the journal. The leader of the entry's term starts the transfer when it
     /// applies the entry.
-    private mutating func apply(_ move: LeadershipMove) -> Outcome {
+    private mutating func apply(_ move: LeadershipTransferRequest) -> CommandOutcome {
         journal.append(.leadershipMoveWanted(to: move.target, author: move.author), at: move.at)
         return .applied
     }
 
-    private mutating func describe(_ record: MemberRecord, at time: WallTime) -> Outcome {
+    private mutating func describe(_ record: MemberRecord, at time: WallTime) -> CommandOutcome {
         if aims[record.id] == .removed { return .refused(.member(.removedBefore(record.id))) }
         if members[record.id] == record { return .unchanged }
         if members[record.id] == nil && members.count == Limit.members {

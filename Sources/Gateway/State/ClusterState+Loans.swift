@@ -3,7 +3,7 @@ import Raft
 import VirtualIP
 
 extension ClusterState {
-    mutating func apply(_ change: LoanChange) -> Outcome {
+    mutating func apply(_ change: AddressLoanChange) -> CommandOutcome {
         let limit = GatewayConfiguration.Limit.virtualAddresses
         guard loans.all[change.address] != nil || loans.all.count < limit else {
             return .refused(.tooMany(what: "lent addresses", limit: limit))

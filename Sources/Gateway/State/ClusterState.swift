@@ -14,24 +14,24 @@ package struct ClusterState: Equatable, Sendable {
     /// resolved from DNS names.
     package internal(set) var backends: [BackendKey: BackendRecord] = [:]
     package internal(set) var registrations = Registrations()
-    package internal(set) var names = NamedBackends()
+    package internal(set) var names = ResolvedBackends()
     package internal(set) var consumers = Consumers()
-    package internal(set) var cachePurges = CachePurges()
+    package internal(set) var cachePurges = CachePurgeHistory()
     package internal(set) var issuerKeys = IssuerKeys()
     package internal(set) var certificates = ManagedCertificates()
     package internal(set) var scaling = ScalingRecords()
     package internal(set) var leader: LeaderRecord?
     package internal(set) var virtualAddressHolder: VirtualAddressRecord?
     /// The virtual addresses that the leader has lent to other nodes, if addresses are spread over the cluster.
-    package internal(set) var loans = Loans()
+    package internal(set) var loans = AddressLoanTable()
     package internal(set) var members: [NodeID: MemberRecord] = [:]
-    package internal(set) var aims: [NodeID: MemberAim] = [:]
+    package internal(set) var aims: [NodeID: DesiredRole] = [:]
     /// The members that should lead or hold virtual addresses only if no other member can.
     package internal(set) var drained: Set<NodeID> = []
     package internal(set) var ticketKeys = TicketKeyring()
     /// The cluster-wide secret for sticky sessions, or nil until an upstream needs one.
     package internal(set) var stickySecret: String?
-    package internal(set) var journal = Journal()
+    package internal(set) var journal = EventJournal()
     /// The cluster's feature level, which determines the formats that all members can read.
     package internal(set) var level = FeatureLevel.released
 

@@ -57,7 +57,7 @@ package struct HealthVerdict: Equatable, Sendable {
 
     package init(_ status: HealthStatus, reason: String) {
         self.status = status
-        self.reason = reason.cutOff(atBytes: Command.Limit.reasonBytes)
+        self.reason = reason.cutOff(atBytes: ClusterCommand.Limit.reasonBytes)
     }
 
     package static let unknown = HealthVerdict(.unknown, reason: "not checked")
@@ -66,5 +66,5 @@ package struct HealthVerdict: Equatable, Sendable {
 extension String {
     /// This upstream name, truncated to the length that the replicated state can store. A route that gives its backend
     /// as `host:port` creates an upstream of that name, which can be three bytes too long.
-    var storedUpstreamName: String { cutOff(atBytes: Command.Limit.nameBytes) }
+    var storedUpstreamName: String { cutOff(atBytes: ClusterCommand.Limit.nameBytes) }
 }

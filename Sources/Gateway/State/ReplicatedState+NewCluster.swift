@@ -24,10 +24,10 @@ extension ReplicatedState {
     }
 
     /// Returns the commands that leave `node` as the only desired member, given the current Raft `membership`.
-    package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [Command] {
+    package func commands(leaving node: NodeID, of membership: Membership, at time: WallTime) -> [ClusterCommand] {
         let wanted = cluster.aims.filter { $0.value != .removed }.keys
         let others = Set(membership.everyone).union(wanted).union(cluster.members.keys).subtracting([node])
-        func wish(_ wish: MemberChange.Wish) -> Command {
+        func wish(_ wish: MemberChange.Request) -> ClusterCommand {
             .changeMember(MemberChange(wish, author: "force-new-cluster", at: time))
         }
         let promotion = cluster.aims[node] == .learner ? [wish(.promote(node))] : []

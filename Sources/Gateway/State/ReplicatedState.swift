@@ -4,19 +4,19 @@ import Raft
 /// The complete state that Raft replicates: the cluster state and the key-value store.
 package struct ReplicatedState: Equatable, Sendable {
     package var cluster = ClusterState()
-    package var keys = KeySpace()
+    package var keys = KeyValueStore()
 
     package init() {}
 
     /// The decoded payload of one Raft log entry.
     package enum Change: Equatable, Sendable {
-        case cluster(Command)
+        case cluster(ClusterCommand)
         case key(KeyChange)
     }
 
     /// Applies one change deterministically, so that equal logs produce equal states. A refused change leaves the state
     /// untouched.
-    package mutating func apply(_ change: Change) -> Outcome {
+    package mutating func apply(_ change: Change) -> CommandOutcome {
         switch change {
         case .cluster(let command): cluster.apply(command)
         case .key(let change): keys.apply(change)
@@ -26,7 +26,7 @@ package struct ReplicatedState: Equatable, Sendable {
 
 extension ReplicatedState {
     private static let formatVersion: UInt8 = 1
-    static let maxBytes = Limits().snapshotBytes
+    static let maxBytes = RaftLimits().snapshotBytes
 
     /// Encodes the state for a snapshot. Equal states produce identical bytes.
     ///
@@ -41,14 +41,14 @@ extension ReplicatedState {
 
     /// Encodes the state and verifies that the result can be decoded again. All snapshots and backups are written
     /// through this method.
-    package func checkedEncoding() throws(DecodingFault) -> [UInt8] {
+    package func checkedEncoding() throws(BinaryDecodingError) -> [UInt8] {
         let bytes = encoded()
         _ = try ReplicatedState(decoding: bytes)
         return bytes
     }
 
     /// Decodes the state from a snapshot. Arbitrary input either decodes or throws, and never traps.
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.formatVersion)
         cluster = try ClusterState(decoding: try reader.readBytes("cluster state", limit: Self.maxBytes))
@@ -75,9 +75,9 @@ extension ReplicatedState.Change {
     }
 
     /// Decodes a change. Arbitrary input either decodes or throws, and never traps.
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         guard bytes.count > 1, bytes[1] == Self.keyKind else {
-            self = .cluster(try Command(decoding: bytes))
+            self = .cluster(try ClusterCommand(decoding: bytes))
             return
         }
         var reader = BinaryReader(bytes)

@@ -28,7 +28,7 @@ package struct ScalingHookResult: Equatable, Sendable {
 
     package init(hasSucceeded: Bool, text: String) {
         self.hasSucceeded = hasSucceeded
-        self.text = text.cutOff(atBytes: Command.Limit.reasonBytes)
+        self.text = text.cutOff(atBytes: ClusterCommand.Limit.reasonBytes)
     }
 }
 
@@ -76,7 +76,7 @@ package struct ScalingAcknowledgement: Equatable, Sendable {
 }
 
 extension ClusterState {
-    mutating func apply(_ decision: ScalingDecision) -> Outcome {
+    mutating func apply(_ decision: ScalingDecision) -> CommandOutcome {
         let present = scaling.entries[decision.upstream]
         guard (present?.number ?? 0) == decision.replaces, present?.desired != decision.desired else {
             return .unchanged
@@ -94,7 +94,7 @@ extension ClusterState {
         return .applied
     }
 
-    mutating func apply(_ acknowledgement: ScalingAcknowledgement) -> Outcome {
+    mutating func apply(_ acknowledgement: ScalingAcknowledgement) -> CommandOutcome {
         guard let record = scaling.entries[acknowledgement.upstream], record.number == acknowledgement.number,
             record.hook == nil
         else { return .unchanged }

@@ -19,7 +19,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var state: [UInt8]
 
     /// The maximum size of a backup file, which leaves room for the header and the key-value store.
-    package static let byteLimit = ReplicatedState.maxBytes + 2 * KeySpace.Limit.totalBytes
+    package static let byteLimit = ReplicatedState.maxBytes + 2 * KeyValueStore.Limit.totalBytes
     private static let title = "gwnode snapshot 1"
     private static let headLimit = 4 << 10
     private static let stateBytesKey = "state-bytes"
@@ -28,7 +28,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package init(
         of state: ReplicatedState, through index: LogIndex, term: Term, cluster: String, by node: NodeID,
         at time: WallTime
-    ) throws(DecodingFault) {
+    ) throws(BinaryDecodingError) {
         self.cluster = cluster
         takenAt = time.description
         takenBy = node
@@ -43,7 +43,7 @@ package struct SnapshotArchive: Equatable, Sendable {
     package var checksum: UInt32 { Checksum.of(state) }
 
     package func encoded() -> [UInt8] {
-        let lines: [SealedText.Line] = [
+        let lines: [ChecksummedTextFile.Line] = [
             .init(key: "cluster", value: cluster),
             .init(key: "taken-at", value: takenAt),
             .init(key: "taken-by", value: "\(takenBy)"),
@@ -54,27 +54,27 @@ package struct SnapshotArchive: Equatable, Sendable {
             .init(key: Self.stateBytesKey, value: "\(state.count)"),
             .init(key: Self.stateChecksumKey, value: String(checksum, radix: 16)),
         ]
-        return SealedText(title: Self.title, lines: lines).encoded() + state
+        return ChecksummedTextFile(title: Self.title, lines: lines).encoded() + state
     }
 
     /// Decodes a backup file and verifies the length and checksum of its state. Arbitrary input either decodes or
     /// throws, and never traps.
-    package init(decoding bytes: [UInt8]) throws(Fault) {
+    package init(decoding bytes: [UInt8]) throws(ArchiveError) {
         guard bytes.starts(with: "\(Self.title)\n".utf8) else {
-            throw Fault("not a gwnode backup; use a file written by `gwnode snapshot save`")
+            throw ArchiveError("not a gwnode backup; use a file written by `gwnode snapshot save`")
         }
-        guard let end = Self.endOfHead(bytes) else { throw Fault("the file is damaged; use another copy") }
-        let head: SealedText
-        do throws(DecodingFault) {
-            head = try SealedText.decode(Array(bytes[..<end]), title: Self.title)
+        guard let end = Self.endOfHead(bytes) else { throw ArchiveError("the file is damaged; use another copy") }
+        let head: ChecksummedTextFile
+        do throws(BinaryDecodingError) {
+            head = try ChecksummedTextFile.decode(Array(bytes[..<end]), title: Self.title)
             cluster = try head.value("cluster")
             takenAt = try head.value("taken-at")
         } catch {
-            throw Fault("the file is damaged (\(error.problem)); use another copy")
+            throw ArchiveError("the file is damaged (\(error.problem)); use another copy")
         }
-        func number(_ key: String) throws(Fault) -> UInt64 {
-            guard let text = try? head.value(key), let number = UInt64(text), number <= CodingLimit.largestNumber else {
-                throw Fault("the file is damaged ('\(key)' is missing); use another copy")
+        func number(_ key: String) throws(ArchiveError) -> UInt64 {
+            guard let text = try? head.value(key), let number = UInt64(text), number <= RaftCodingLimits.largestNumber else {
+                throw ArchiveError("the file is damaged ('\(key)' is missing); use another copy")
             }
             return number
         }
@@ -86,22 +86,22 @@ package struct SnapshotArchive: Equatable, Sendable {
         state = Array(bytes[end...])
         let expected = try number(Self.stateBytesKey)
         guard state.count == expected else {
-            throw Fault(
+            throw ArchiveError(
                 "the file is incomplete or damaged: \(state.count) bytes of state instead of \(expected); use another copy"
             )
         }
         guard (try? head.value(Self.stateChecksumKey)) == String(checksum, radix: 16) else {
-            throw Fault("the file is damaged: wrong checksum; use another copy")
+            throw ArchiveError("the file is damaged: wrong checksum; use another copy")
         }
     }
 
-    package func replicatedState() throws(Fault) -> ReplicatedState {
-        do throws(DecodingFault) { return try ReplicatedState(decoding: state) } catch {
-            throw Fault("cannot read its state (\(error)); was it written by a newer version of gwnode?")
+    package func replicatedState() throws(ArchiveError) -> ReplicatedState {
+        do throws(BinaryDecodingError) { return try ReplicatedState(decoding: state) } catch {
+            throw ArchiveError("cannot read its state (\(error)); was it written by a newer version of gwnode?")
         }
     }
 
-    package struct Fault: Error, Sendable, CustomStringConvertible {
+    package struct ArchiveError: Error, Sendable, CustomStringConvertible {
         package let description: String
         init(_ description: String) { self.description = description }
     }

@@ -4,10 +4,10 @@ import TLS
 /// The TLS session ticket keys. They are replicated so that a client can resume its session on any node.
 package struct TicketKeyring: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
-        package var key: TicketKey
+        package var key: SessionTicketKey
         package var at: WallTime
 
-        package init(key: TicketKey, at: WallTime) {
+        package init(key: SessionTicketKey, at: WallTime) {
             self.key = key
             self.at = at
         }
@@ -35,7 +35,7 @@ package struct TicketKeyring: Equatable, Sendable {
 
     /// Adds a key only if it is newer than all others, because two leaders may each have proposed one for the same
     /// rotation.
-    mutating func add(_ entry: Entry) -> Outcome {
+    mutating func add(_ entry: Entry) -> CommandOutcome {
         if let newest = entries.first, entry.at <= newest.at { return .unchanged }
         entries.insert(entry, at: 0)
         if entries.count > Limit.keys { entries.removeLast() }
@@ -44,9 +44,9 @@ package struct TicketKeyring: Equatable, Sendable {
 }
 
 extension TicketKeyring.Entry: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
-        guard let key = TicketKey(bytes: try reader.readBytes("ticket key", limit: TicketKey.byteCount)) else {
+        guard let key = SessionTicketKey(bytes: try reader.readBytes("ticket key", limit: SessionTicketKey.byteCount)) else {
             throw .invalid(what: "ticket key", offset: offset)
         }
         self.init(key: key, at: try reader.read())
@@ -59,7 +59,7 @@ extension TicketKeyring.Entry: BinaryCodable {
 }
 
 extension TicketKeyring: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         entries = try reader.readList("ticket keys", limit: Limit.keys)
     }
 

@@ -17,8 +17,8 @@ package enum UpgradeMessage: Equatable, Sendable {
     /// Passes the sockets that listen on this address as attached descriptors, at most one per worker.
     case listeners(SocketAddress)
     /// Passes the state to resume from. The attached descriptors are, in order: the data directory lock, the Raft and
-    /// admin sockets, the socket for guard notices if there is one, and those of `PassedGuard` if there is a guard.
-    case state(PassedState)
+    /// admin sockets, the socket for guard notices if there is one, and those of `GuardHandoff` if there is a guard.
+    case state(UpgradeResumeState)
     /// Passes client connections as attached descriptors, with the bytes that were received on each but not processed
     /// yet.
     case connections(unread: [[UInt8]])
@@ -68,7 +68,7 @@ package enum UpgradeMessage: Equatable, Sendable {
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
         switch try reader.read(UInt8.self) {
@@ -82,11 +82,11 @@ package enum UpgradeMessage: Equatable, Sendable {
         case 8:
             let ip = IPAddress(high: try reader.read(), low: try reader.read())
             self = .listeners(SocketAddress(ip: ip, port: try reader.read()))
-        case 9: self = .state(try PassedState(from: &reader))
+        case 9: self = .state(try UpgradeResumeState(from: &reader))
         case 10:
             self = .connections(
                 unread: try reader.readList("connections", limit: DescriptorChannel.descriptors) {
-                    reader throws(DecodingFault) in
+                    reader throws(BinaryDecodingError) in
                     try reader.readBytes("received bytes", limit: DescriptorChannel.bytes)
                 })
         default: throw .invalid(what: "message kind", offset: 1)

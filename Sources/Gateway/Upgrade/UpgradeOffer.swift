@@ -8,7 +8,7 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
     /// The settings that an upgrade cannot change, each with its key in the node file.
     package var fixed: [Setting]
     package var workers: UInt32
-    /// The `GuardOrder.version` of the guard that the new process inherits, or 0 if there is no guard.
+    /// The `GuardCommand.version` of the guard that the new process inherits, or 0 if there is no guard.
     package var guardVersion: UInt8
 
     package struct Setting: Equatable, Sendable {
@@ -39,15 +39,15 @@ package struct UpgradeOffer: Equatable, Sendable, BinaryCodable {
             return "there would be \(own.workers) workers instead of \(workers), but each worker holds a share of the "
                 + "pending connections: drain the node, then restart it"
         }
-        if guardVersion != 0 && guardVersion != GuardOrder.version {
+        if guardVersion != 0 && guardVersion != GuardCommand.version {
             return "this version is incompatible with the running guard of the virtual addresses: drain the node, "
                 + "then restart it"
         }
         return nil
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        fixed = try reader.readList("settings", limit: 64) { reader throws(DecodingFault) in
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        fixed = try reader.readList("settings", limit: 64) { reader throws(BinaryDecodingError) in
             Setting(
                 name: try reader.readText("name", limit: UpgradeMessage.Limit.text),
                 value: try reader.readText("value", limit: UpgradeMessage.Limit.text))

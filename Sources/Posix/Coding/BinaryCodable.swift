@@ -1,11 +1,11 @@
 /// A value with a binary encoding, as used on disk, in the Raft log and between nodes.
 package protocol BinaryCodable {
-    init(from reader: inout BinaryReader) throws(DecodingFault)
+    init(from reader: inout BinaryReader) throws(BinaryDecodingError)
     func write(to writer: inout BinaryWriter)
 }
 
 extension WallTime: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(millisecondsSince1970: try reader.read())
     }
 
@@ -13,7 +13,7 @@ extension WallTime: BinaryCodable {
 }
 
 extension IPAddress: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(high: try reader.read(), low: try reader.read())
     }
 
@@ -24,7 +24,7 @@ extension IPAddress: BinaryCodable {
 }
 
 extension SocketAddress: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(ip: try reader.read(), port: try reader.read())
     }
 

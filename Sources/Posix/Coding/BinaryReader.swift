@@ -21,7 +21,7 @@ package struct BinaryReader {
 
     /// Consumes `count` bytes and returns the offset of the first one.
     @usableFromInline
-    mutating func take(_ count: Int) throws(DecodingFault) -> Int {
+    mutating func take(_ count: Int) throws(BinaryDecodingError) -> Int {
         guard count <= remaining else { throw .truncated(offset: end) }
         defer { offset += count }
         return offset
@@ -30,7 +30,7 @@ package struct BinaryReader {
     @inlinable
     package mutating func read<Number: FixedWidthInteger>(
         _: Number.Type = Number.self
-    ) throws(DecodingFault) -> Number {
+    ) throws(BinaryDecodingError) -> Number {
         let start = try take(MemoryLayout<Number>.size)
         return bytes.withUnsafeBytes {
             Number(littleEndian: $0.loadUnaligned(fromByteOffset: start, as: Number.self))
@@ -38,27 +38,27 @@ package struct BinaryReader {
     }
 
     /// Reads a 64-bit number that must not exceed `limit`. Errors refer to it as `label`.
-    package mutating func read(upTo limit: UInt64, _ what: String) throws(DecodingFault) -> UInt64 {
+    package mutating func read(upTo limit: UInt64, _ what: String) throws(BinaryDecodingError) -> UInt64 {
         let start = offset
         let value = try read(UInt64.self)
         guard value <= limit else { throw .unexpected(at: start, expected: "\(what) up to \(limit)") }
         return value
     }
 
-    package mutating func readFlag(_ what: String) throws(DecodingFault) -> Bool {
+    package mutating func readFlag(_ what: String) throws(BinaryDecodingError) -> Bool {
         let value = try read(UInt8.self)
         guard value <= 1 else { throw .invalid(what: what, offset: offset - 1) }
         return value == 1
     }
 
     @inlinable
-    package mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(DecodingFault) -> Value {
+    package mutating func read<Value: BinaryCodable>(_: Value.Type = Value.self) throws(BinaryDecodingError) -> Value {
         try Value(from: &self)
     }
 
     /// Reads a length-prefixed UTF-8 string of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readText(_ what: String, limit: Int) throws(DecodingFault) -> String {
-        let count = try readCount(what, limit: limit, DecodingFault.tooLong)
+    package mutating func readText(_ what: String, limit: Int) throws(BinaryDecodingError) -> String {
+        let count = try readCount(what, limit: limit, BinaryDecodingError.tooLong)
         let start = offset
         guard let text = String(validating: bytes[start..<start + count], as: UTF8.self) else {
             throw .invalid(what: what, offset: start)
@@ -68,11 +68,11 @@ package struct BinaryReader {
     }
 
     /// Reads a length-prefixed array of at most `limit` bytes. Errors refer to it as `label`.
-    package mutating func readBytes(_ what: String, limit: Int) throws(DecodingFault) -> [UInt8] {
-        try readRaw(try readCount(what, limit: limit, DecodingFault.tooLong))
+    package mutating func readBytes(_ what: String, limit: Int) throws(BinaryDecodingError) -> [UInt8] {
+        try readRaw(try readCount(what, limit: limit, BinaryDecodingError.tooLong))
     }
 
-    package mutating func readRaw(_ count: Int) throws(DecodingFault) -> [UInt8] {
+    package mutating func readRaw(_ count: Int) throws(BinaryDecodingError) -> [UInt8] {
         let start = try take(count)
         return Array(bytes[start..<start + count])
     }
@@ -80,9 +80,9 @@ package struct BinaryReader {
     /// Reads a count-prefixed list of at most `limit` elements.
     @inlinable
     package mutating func readList<Element>(
-        _ what: String, limit: Int, _ element: (inout BinaryReader) throws(DecodingFault) -> Element
-    ) throws(DecodingFault) -> [Element] {
-        let count = try readCount(what, limit: limit, DecodingFault.tooMany)
+        _ what: String, limit: Int, _ element: (inout BinaryReader) throws(BinaryDecodingError) -> Element
+    ) throws(BinaryDecodingError) -> [Element] {
+        let count = try readCount(what, limit: limit, BinaryDecodingError.tooMany)
         var list: [Element] = []
         for _ in 0..<count { list.append(try element(&self)) }
         return list
@@ -91,33 +91,33 @@ package struct BinaryReader {
     @inlinable
     package mutating func readList<Element: BinaryCodable>(
         of _: Element.Type = Element.self, _ what: String, limit: Int
-    ) throws(DecodingFault) -> [Element] {
+    ) throws(BinaryDecodingError) -> [Element] {
         try readList(what, limit: limit, Element.init(from:))
     }
 
     @inlinable
     package mutating func readOptional<Value: BinaryCodable>(
         of _: Value.Type = Value.self, _ what: String
-    ) throws(DecodingFault) -> Value? {
+    ) throws(BinaryDecodingError) -> Value? {
         try readFlag(what) ? try read(Value.self) : nil
     }
 
-    package mutating func readWord<Word: RawRepresentable<String>>(
-        of _: Word.Type = Word.self, _ what: String
-    ) throws(DecodingFault) -> Word {
+    package mutating func readWord<Value: RawRepresentable<String>>(
+        of _: Value.Type = Value.self, _ what: String
+    ) throws(BinaryDecodingError) -> Value {
         let start = offset
-        guard let word = Word(rawValue: try readText(what, limit: 64)) else {
+        guard let word = Value(rawValue: try readText(what, limit: 64)) else {
             throw .invalid(what: what, offset: start)
         }
         return word
     }
 
-    package mutating func expectVersion(_ version: UInt8) throws(DecodingFault) {
+    package mutating func expectVersion(_ version: UInt8) throws(BinaryDecodingError) {
         let found = try read(UInt8.self)
         guard found == version else { throw .unknownVersion(found) }
     }
 
-    package func finish() throws(DecodingFault) {
+    package func finish() throws(BinaryDecodingError) {
         guard isAtEnd else { throw .trailingBytes(offset: offset) }
     }
 
@@ -125,8 +125,8 @@ package struct BinaryReader {
     /// least one byte.
     @usableFromInline
     mutating func readCount(
-        _ what: String, limit: Int, _ excess: (String, Int, Int) -> DecodingFault
-    ) throws(DecodingFault) -> Int {
+        _ what: String, limit: Int, _ excess: (String, Int, Int) -> BinaryDecodingError
+    ) throws(BinaryDecodingError) -> Int {
         let start = offset
         let count = Int(try read(UInt32.self))
         guard count <= limit else { throw excess(what, limit, start) }

@@ -4,7 +4,7 @@ import Posix
 /// share.
 ///
 /// Decoded numbers are bounded so that a peer cannot make the core's arithmetic overflow with forged values.
-package enum CodingLimit {
+package enum RaftCodingLimits {
     /// The bound on log indexes, node IDs and similar counters. At a million per second, reaching it takes a hundred
     /// thousand years.
     package static let largestNumber: UInt64 = 1 << 62
@@ -53,7 +53,7 @@ extension BinaryWriter {
         for member in members { write(member) }
     }
 
-    package mutating func write(_ entry: Entry) {
+    package mutating func write(_ entry: LogEntry) {
         write(entry.term)
         write(entry.index)
         switch entry.payload {
@@ -71,49 +71,49 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    package mutating func readTerm() throws(DecodingFault) -> Term {
-        Term(try read(upTo: CodingLimit.largestTerm, "a term"))
+    package mutating func readTerm() throws(BinaryDecodingError) -> Term {
+        Term(try read(upTo: RaftCodingLimits.largestTerm, "a term"))
     }
 
-    package mutating func readLogIndex() throws(DecodingFault) -> LogIndex {
-        LogIndex(try read(upTo: CodingLimit.largestNumber, "a log index"))
+    package mutating func readLogIndex() throws(BinaryDecodingError) -> LogIndex {
+        LogIndex(try read(upTo: RaftCodingLimits.largestNumber, "a log index"))
     }
 
-    package mutating func readNodeID() throws(DecodingFault) -> NodeID {
+    package mutating func readNodeID() throws(BinaryDecodingError) -> NodeID {
         guard let node = try readOptionalNodeID() else {
             throw .unexpected(at: offset - 8, expected: "a node id of 1 or more")
         }
         return node
     }
 
-    package mutating func readOptionalNodeID() throws(DecodingFault) -> NodeID? {
-        let number = try read(upTo: CodingLimit.largestNumber, "a node id")
+    package mutating func readOptionalNodeID() throws(BinaryDecodingError) -> NodeID? {
+        let number = try read(upTo: RaftCodingLimits.largestNumber, "a node id")
         return number == 0 ? nil : NodeID(number)
     }
 
-    package mutating func readLogPosition() throws(DecodingFault) -> LogPosition {
+    package mutating func readLogPosition() throws(BinaryDecodingError) -> LogPosition {
         LogPosition(term: try readTerm(), index: try readLogIndex())
     }
 
-    package mutating func readProposalID() throws(DecodingFault) -> ProposalID {
+    package mutating func readProposalID() throws(BinaryDecodingError) -> ProposalID {
         ProposalID(node: try readNodeID(), boot: try read(UInt64.self), sequence: try read(UInt64.self))
     }
 
-    package mutating func readHardState() throws(DecodingFault) -> HardState {
+    package mutating func readHardState() throws(BinaryDecodingError) -> HardState {
         HardState(term: try readTerm(), vote: try readOptionalNodeID(), promised: try readTerm())
     }
 
-    package mutating func readMembership() throws(DecodingFault) -> Membership {
+    package mutating func readMembership() throws(BinaryDecodingError) -> Membership {
         Membership(
             voters: try readMembers(), outgoingVoters: try readMembers(), learners: try readMembers(),
             joining: try readMembers())
     }
 
-    private mutating func readMembers() throws(DecodingFault) -> [NodeID] {
+    private mutating func readMembers() throws(BinaryDecodingError) -> [NodeID] {
         let start = offset
         let count = Int(try read(UInt8.self))
-        guard count <= CodingLimit.members else {
-            throw .unexpected(at: start, expected: "at most \(CodingLimit.members) members")
+        guard count <= RaftCodingLimits.members else {
+            throw .unexpected(at: start, expected: "at most \(RaftCodingLimits.members) members")
         }
         var members: [NodeID] = []
         for _ in 0..<count {
@@ -126,19 +126,19 @@ extension BinaryReader {
         return members
     }
 
-    package mutating func readEntry() throws(DecodingFault) -> Entry {
+    package mutating func readEntry() throws(BinaryDecodingError) -> LogEntry {
         let term = try readTerm()
         let index = try readLogIndex()
         guard index > .zero else { throw .unexpected(at: offset - 8, expected: "an entry index of 1 or more") }
         switch try read(UInt8.self) {
         case 0:
-            return Entry(term: term, index: index, payload: .noop)
+            return LogEntry(term: term, index: index, payload: .noop)
         case 1:
             let id = try readProposalID()
-            let bytes = try readBytes("command", limit: CodingLimit.commandBytes)
-            return Entry(term: term, index: index, payload: .command(id, bytes))
+            let bytes = try readBytes("command", limit: RaftCodingLimits.commandBytes)
+            return LogEntry(term: term, index: index, payload: .command(id, bytes))
         case 2:
-            return Entry(term: term, index: index, payload: .membership(try readMembership()))
+            return LogEntry(term: term, index: index, payload: .membership(try readMembership()))
         default:
             throw .unexpected(at: offset - 1, expected: "an entry kind from 0 to 2")
         }

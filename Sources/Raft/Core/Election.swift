@@ -1,7 +1,7 @@
 import Posix
 
 /// The state of one pre-vote or vote round in which this node tries to become leader.
-struct Campaign: Hashable, Sendable {
+struct ElectionCampaign: Hashable, Sendable {
     enum Kind: Hashable, Sendable {
         case preVote
         case vote
@@ -54,13 +54,13 @@ extension Raft {
         }
         if term > self.term {
             hardState = HardState(term: term, vote: nil, promised: livingPromise?.term ?? .zero)
-            following = Following(matched: commit)
+            following = FollowerState(matched: commit)
         }
         self.leader = leader
     }
 
     mutating func startPreVote() {
-        campaign = Campaign(kind: .preVote, attempt: random.next(), granted: [id], retryAt: now)
+        campaign = ElectionCampaign(kind: .preVote, attempt: random.next(), granted: [id], retryAt: now)
         electionDeadline = drawElectionDeadline()
         requestVotes()
         countVotes()
@@ -69,7 +69,7 @@ extension Raft {
     mutating func startCampaign() {
         becomeFollower(in: term.next, of: nil)
         hardState.vote = id
-        campaign = Campaign(kind: .vote, attempt: random.next(), retryAt: now)
+        campaign = ElectionCampaign(kind: .vote, attempt: random.next(), retryAt: now)
         electionDeadline = drawElectionDeadline()
         requestVotes()
     }
@@ -107,7 +107,7 @@ extension Raft {
         guard mayVote, request.last >= log.last else { return refuse(request, from: sender) }
         hardState.vote = sender
         electionDeadline = drawElectionDeadline()
-        following.owedVote = OwedVote(candidate: sender, attempt: request.attempt)
+        following.owedVote = PendingVote(candidate: sender, attempt: request.attempt)
         sendOwedVote()
     }
 
@@ -124,7 +124,7 @@ extension Raft {
         send(.voteReply(reply), to: owed.candidate)
     }
 
-    mutating func handleVoteReply(_ reply: VoteReply, kind: Campaign.Kind, from sender: NodeID) {
+    mutating func handleVoteReply(_ reply: VoteReply, kind: ElectionCampaign.Kind, from sender: NodeID) {
         guard reply.granted, campaign?.kind == kind, campaign?.attempt == reply.attempt else { return }
         countGrant(of: sender, contact: reply.contact)
     }
@@ -136,7 +136,7 @@ extension Raft {
         countGrant(of: id, contact: contactAge)
     }
 
-    private mutating func countGrant(of voter: NodeID, contact: ContactAge) {
+    private mutating func countGrant(of voter: NodeID, contact: LeaderContactAge) {
         guard var campaign else { return }
         campaign.granted.insert(voter)
         campaign.leaseFreeAt = max(campaign.leaseFreeAt, leaseFree(after: contact) ?? .zero)
@@ -162,7 +162,7 @@ extension Raft {
         campaign = nil
         newestLed = term
         leader = id
-        leadership = Leadership(
+        leadership = LeaderState(
             log: log, commit: commit, self: id, claimableFrom: claimableFrom, formerLeader: formerLeader, now: now)
         appendAsLeader(.noop)
         leadership?.heartbeatWanted = true

@@ -1,6 +1,6 @@
 import Posix
 
-struct Handover: Hashable, Sendable {
+struct LeadershipHandover: Hashable, Sendable {
     /// The voter that should become leader, or nil if there is no other voter.
     var target: NodeID?
     var deadline: Instant
@@ -15,7 +15,7 @@ extension Raft {
     /// Starts transferring leadership to `target`, or to the most up-to-date voter if `target` is nil. Proposals are
     /// rejected meanwhile. The transfer either leads to `Ready.surrenderedLease` on this node or is aborted after an
     /// election timeout.
-    package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(TransferRefusal) {
+    package mutating func transferLeadership(to target: NodeID?, at now: Instant) throws(LeadershipTransferError) {
         advanceClock(to: now)
         guard let leadership else { throw .notLeader(leader: leader) }
         guard leadership.handover == nil else { throw .alreadyUnderWay }
@@ -23,7 +23,7 @@ extension Raft {
             throw .noTarget
         }
         let deadline = self.now + timing.electionMaximum
-        self.leadership?.handover = Handover(target: nextLeader, deadline: deadline)
+        self.leadership?.handover = LeadershipHandover(target: nextLeader, deadline: deadline)
         continueHandover()
     }
 
@@ -32,7 +32,7 @@ extension Raft {
     package mutating func stepDown(at now: Instant) {
         advanceClock(to: now)
         guard let leadership, !leadership.leaseSurrendered else { return }
-        let handover = Handover(target: closestVoter, deadline: self.now + timing.electionMaximum)
+        let handover = LeadershipHandover(target: closestVoter, deadline: self.now + timing.electionMaximum)
         self.leadership?.handover = handover
         surrenderLease()
     }
@@ -60,14 +60,14 @@ extension Raft {
         if now >= leadership.claimableFrom {
             releasedThrough = term
             for peer in leadership.peers { send(.leaseReleased(LeaseReleased(term: term)), to: peer.id) }
-            if let target = leadership.handover?.target { send(.campaignNow(CampaignNow(term: term)), to: target) }
+            if let target = leadership.handover?.target { send(.campaignNow(TimeoutNow(term: term)), to: target) }
         }
         followOthers()
     }
 
     /// Handles a transfer that has timed out. If the lease was already surrendered, this node steps down. Otherwise it
     /// aborts the transfer and remains leader.
-    mutating func endOverdue(_ handover: Handover) {
+    mutating func endOverdue(_ handover: LeadershipHandover) {
         if leadership?.leaseSurrendered == true {
             followOthers()
         } else {
@@ -82,7 +82,7 @@ extension Raft {
         electionDeadline = electionDeadline + timing.electionMaximum
     }
 
-    mutating func handleCampaignNow(_ order: CampaignNow, from sender: NodeID) {
+    mutating func handleCampaignNow(_ order: TimeoutNow, from sender: NodeID) {
         guard order.term == term, leadership == nil, contact.leader == sender else { return }
         releasedThrough = max(releasedThrough, order.term)
         guard mayCampaign, campaign?.kind != .vote else { return }

@@ -33,8 +33,8 @@ extension Raft {
         return lease
     }
 
-    var contactAge: ContactAge {
-        var age = ContactAge(term: contact.term, age: now - contact.at, newest: newestLed, memory: now - startedAt)
+    var contactAge: LeaderContactAge {
+        var age = LeaderContactAge(term: contact.term, age: now - contact.at, newest: newestLed, memory: now - startedAt)
         if let promise = livingPromise { (age.promised, age.promisedFor) = (promise.term, promise.until - now) }
         return age
     }
@@ -58,7 +58,7 @@ extension Raft {
 
     /// Returns the latest end of any lease that a voter's last leader contact may have supported, or nil if that lease
     /// was released.
-    func leaseFree(after contact: ContactAge) -> Instant? {
+    func leaseFree(after contact: LeaderContactAge) -> Instant? {
         let promise = contact.promised > releasedThrough ? now + contact.promisedFor : nil
         if let term = contact.term, term <= releasedThrough { return promise }
         return max(now + (timing.leaseGuard - contact.age), promise ?? .zero)

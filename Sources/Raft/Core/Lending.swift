@@ -2,7 +2,7 @@ import Posix
 
 /// Identifies a resource, such as a virtual address, that a leader lends to one node at a time. The value is opaque to
 /// Raft.
-package struct Right: Hashable, Comparable, Sendable {
+package struct LendableResource: Hashable, Comparable, Sendable {
     package var high: UInt64
     package var low: UInt64
 
@@ -11,20 +11,20 @@ package struct Right: Hashable, Comparable, Sendable {
         self.low = low
     }
 
-    package static func < (left: Right, right: Right) -> Bool { (left.high, left.low) < (right.high, right.low) }
+    package static func < (left: LendableResource, right: LendableResource) -> Bool { (left.high, left.low) < (right.high, right.low) }
 }
 
 /// A permission that a leader sends in a heartbeat. The receiver may use `resources`, and no others, until
 /// `leaseDuration` after `echo`.
-package struct Grant: Hashable, Sendable {
+package struct LoanGrant: Hashable, Sendable {
     /// The send time of the newest borrower report that the leader has received from this follower.
-    package var echo: BorrowerStamp
-    package var rights: [Right]
+    package var echo: BorrowerTimestamp
+    package var rights: [LendableResource]
     /// Whether the grant lasts `longLeaseDuration` after `echo`, because the process of the leader or the borrower is
     /// about to be replaced.
     package var isLong: Bool
 
-    package init(echo: BorrowerStamp, rights: [Right], isLong: Bool = false) {
+    package init(echo: BorrowerTimestamp, rights: [LendableResource], isLong: Bool = false) {
         self.echo = echo
         self.rights = rights
         self.isLong = isLong
@@ -33,7 +33,7 @@ package struct Grant: Hashable, Sendable {
 
 /// The time at which a borrower sent a report, on its own clock. It is only meaningful to the process that `boot`
 /// identifies.
-package struct BorrowerStamp: Hashable, Sendable {
+package struct BorrowerTimestamp: Hashable, Sendable {
     package var boot: UInt64
     package var sentAt: Instant
 
@@ -44,18 +44,18 @@ package struct BorrowerStamp: Hashable, Sendable {
 }
 
 /// The loan status that a potential borrower sends to the leader in every heartbeat reply.
-package struct BorrowerStatement: Hashable, Sendable {
-    package var stamp: BorrowerStamp
+package struct BorrowerReport: Hashable, Sendable {
+    package var stamp: BorrowerTimestamp
     package var isWilling: Bool
     /// The granted resources that the borrower no longer wants.
-    package var returned: [Right]
+    package var returned: [LendableResource]
     /// The round of the newest grant in this term that the borrower has complied with, meaning that it uses no resource
     /// outside that grant. Zero if there is none.
     package var settled: UInt64
     /// Whether the borrower needs a long grant because its process is about to be replaced.
     package var pauses: Bool
 
-    package init(stamp: BorrowerStamp, isWilling: Bool, returned: [Right], settled: UInt64, pauses: Bool = false) {
+    package init(stamp: BorrowerTimestamp, isWilling: Bool, returned: [LendableResource], settled: UInt64, pauses: Bool = false) {
         self.stamp = stamp
         self.isWilling = isWilling
         self.returned = returned
@@ -65,15 +65,15 @@ package struct BorrowerStatement: Hashable, Sendable {
 }
 
 /// The borrowing preferences that the host wants Raft to report to the leader.
-package struct BorrowerWish: Hashable, Sendable {
+package struct BorrowerRequest: Hashable, Sendable {
     package var isWilling: Bool
-    package var returned: [Right]
+    package var returned: [LendableResource]
     /// The newest grant that the host has complied with, meaning that it uses no resource outside that grant.
     package var settled: GrantID?
     /// Whether the host needs a long grant because its process is about to be replaced.
     package var pauses: Bool
 
-    package init(isWilling: Bool = false, returned: [Right] = [], settled: GrantID? = nil, pauses: Bool = false) {
+    package init(isWilling: Bool = false, returned: [LendableResource] = [], settled: GrantID? = nil, pauses: Bool = false) {
         self.isWilling = isWilling
         self.returned = returned
         self.settled = settled
@@ -93,13 +93,13 @@ package struct GrantID: Hashable, Sendable {
 }
 
 /// The resources that are lent to this node. A loan outlives the leader's term, so that an election does not revoke it.
-package struct Borrowed: Hashable, Sendable {
+package struct BorrowedResources: Hashable, Sendable {
     package var grant: GrantID
-    package var rights: [Right]
+    package var rights: [LendableResource]
     /// The expiry time on the local clock. Compare it with the current time before every use of the resources.
     package var validUntil: Instant
 
-    package init(grant: GrantID, rights: [Right], validUntil: Instant) {
+    package init(grant: GrantID, rights: [LendableResource], validUntil: Instant) {
         self.grant = grant
         self.rights = rights
         self.validUntil = validUntil
@@ -107,10 +107,10 @@ package struct Borrowed: Hashable, Sendable {
 }
 
 /// The leader's record of the resources that it has lent to one peer in the current term.
-struct Lending: Hashable, Sendable {
+struct PeerLoans: Hashable, Sendable {
     /// A resource that the borrower may still be using.
-    struct InUse: Hashable, Sendable {
-        var right: Right
+    struct ActiveLoan: Hashable, Sendable {
+        var right: LendableResource
         var boot: UInt64
         /// The expiry time on the leader's clock. It is later than any expiry that the borrower can compute on its own
         /// clock.
@@ -119,11 +119,11 @@ struct Lending: Hashable, Sendable {
         var withdrawnIn: UInt64?
     }
 
-    private(set) var statement: BorrowerStatement?
+    private(set) var statement: BorrowerReport?
     private(set) var heardAt = Instant.zero
     /// The resources that the next grant will include.
-    private(set) var listed: [Right] = []
-    private(set) var inUse: [InUse] = []
+    private(set) var listed: [LendableResource] = []
+    private(set) var inUse: [ActiveLoan] = []
     private var isLong = false
     private var longSince: UInt64?
     /// The time on the leader's clock by which all long grants to this peer have expired.
@@ -133,12 +133,12 @@ struct Lending: Hashable, Sendable {
     var isActive: Bool { !listed.isEmpty || !inUse.isEmpty }
 
     /// The resources that the borrower may use now or will receive with the next grant.
-    var claims: [Right] { listed + inUse.map(\.right).filter { !listed.contains($0) } }
+    var claims: [LendableResource] { listed + inUse.map(\.right).filter { !listed.contains($0) } }
 
     var nextEnd: Instant { inUse.map(\.until).min() ?? .distantFuture }
 
     /// Sets the resources and the duration of future grants, and returns whether anything changed.
-    mutating func list(_ rights: [Right], isLong: Bool) -> Bool {
+    mutating func list(_ rights: [LendableResource], isLong: Bool) -> Bool {
         guard listed != rights || self.isLong != isLong else { return false }
         listed = rights
         self.isLong = isLong
@@ -149,7 +149,7 @@ struct Lending: Hashable, Sendable {
     /// Returns whether a borrower that has acknowledged `round` holds a long grant.
     func isLong(at round: UInt64) -> Bool { longSince.map { $0 <= round } ?? false }
 
-    mutating func heard(_ statement: BorrowerStatement, at now: Instant) {
+    mutating func heard(_ statement: BorrowerReport, at now: Instant) {
         if let earlier = self.statement?.stamp, earlier.boot == statement.stamp.boot,
             earlier.sentAt > statement.stamp.sentAt
         {
@@ -172,7 +172,7 @@ struct Lending: Hashable, Sendable {
         if statement?.stamp.boot == boot { statement = nil }
     }
 
-    private mutating func end(where isOver: (InUse) -> Bool) {
+    private mutating func end(where isOver: (ActiveLoan) -> Bool) {
         let over = inUse.filter(isOver)
         if over.isEmpty { return }
         inUse.removeAll(where: isOver)
@@ -182,7 +182,7 @@ struct Lending: Hashable, Sendable {
 
     /// Returns the grant for the heartbeat of `round` and extends the loans accordingly. `short` and `long` are the
     /// maximum durations of a regular and a long grant on the leader's clock.
-    mutating func grant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds) -> Grant? {
+    mutating func grant(round: UInt64, lasting short: Nanoseconds, orLong long: Nanoseconds) -> LoanGrant? {
         guard isActive, let stamp = statement?.stamp else { return nil }
         if isLong {
             longSince = longSince ?? round
@@ -197,9 +197,9 @@ struct Lending: Hashable, Sendable {
             // grant until it ends.
             let former = inUse.first { $0.right == right && $0.boot == stamp.boot }?.until ?? .zero
             inUse.removeAll { $0.right == right && $0.boot == stamp.boot }
-            inUse.append(InUse(right: right, boot: stamp.boot, until: max(end, former)))
+            inUse.append(ActiveLoan(right: right, boot: stamp.boot, until: max(end, former)))
         }
-        return Grant(echo: stamp, rights: listed, isLong: isLong)
+        return LoanGrant(echo: stamp, rights: listed, isLong: isLong)
     }
 }
 
@@ -217,7 +217,7 @@ extension Raft {
     /// once they have disappeared from `PeerStatus.claims`. Has no effect on a follower.
     ///
     /// - Parameter long: The nodes that get long grants.
-    package mutating func lend(_ rights: [NodeID: [Right]], long: Set<NodeID> = [], at now: Instant) {
+    package mutating func lend(_ rights: [NodeID: [LendableResource]], long: Set<NodeID> = [], at now: Instant) {
         advanceClock(to: now)
         guard let peers = leadership?.peers else { return }
         for (position, peer) in peers.enumerated() {
@@ -232,9 +232,9 @@ extension Raft {
     ///
     /// - Parameter request: Nil if the host does not take part in lending. A node that took part before then reports
     ///   that it wants nothing, because the leader acts on the last report that it received.
-    package mutating func borrow(_ wish: BorrowerWish?, at now: Instant) {
+    package mutating func borrow(_ wish: BorrowerRequest?, at now: Instant) {
         advanceClock(to: now)
-        guard let wish = wish ?? self.wish.map({ _ in BorrowerWish() }), wish != self.wish else { return }
+        guard let wish = wish ?? self.wish.map({ _ in BorrowerRequest() }), wish != self.wish else { return }
         self.wish = wish
         if leadership == nil, let leader, following.answered > .never { sendHeartbeatReply(to: leader) }
     }
@@ -251,25 +251,25 @@ extension Raft {
         leadership?.heartbeatWanted == true || !output.messages.isEmpty || unrecordedCommit != nil
     }
 
-    var statement: BorrowerStatement? {
+    var statement: BorrowerReport? {
         guard wish != nil || borrowed != nil else { return nil }
-        let wish = self.wish ?? BorrowerWish()
+        let wish = self.wish ?? BorrowerRequest()
         let settled = wish.settled.flatMap { $0.term == term ? $0.round : nil } ?? 0
-        return BorrowerStatement(
-            stamp: BorrowerStamp(boot: boot, sentAt: now), isWilling: wish.isWilling,
+        return BorrowerReport(
+            stamp: BorrowerTimestamp(boot: boot, sentAt: now), isWilling: wish.isWilling,
             returned: wish.returned, settled: settled, pauses: wish.pauses)
     }
 
     /// Accepts a grant only if it echoes a report of this process, because only then is its timestamp known to be from
     /// the local clock.
-    mutating func take(_ grant: Grant?, round: UInt64) {
+    mutating func take(_ grant: LoanGrant?, round: UInt64) {
         guard let grant, grant.echo.boot == boot, grant.echo.sentAt <= now else { return }
-        borrowed = Borrowed(
+        borrowed = BorrowedResources(
             grant: GrantID(term: term, round: round), rights: grant.rights,
             validUntil: grant.echo.sentAt + (grant.isLong ? timing.pause : timing.lease))
     }
 
-    mutating func grant(to position: Int, round: UInt64) -> Grant? {
+    mutating func grant(to position: Int, round: UInt64) -> LoanGrant? {
         guard lease?.isHeld(at: now) == true else { return nil }
         let now = self.now
         leadership?.peers[position].lending.expire(at: now)

@@ -9,8 +9,8 @@ struct RaftLog: Hashable, Sendable {
 
     /// The position just before the first element of `entries`.
     private(set) var base = LogPosition.zero
-    private(set) var entries: [Entry] = []
-    private(set) var snapshot: Snapshot?
+    private(set) var entries: [LogEntry] = []
+    private(set) var snapshot: RaftSnapshot?
     /// The membership history, oldest first. It is never empty, and its first element is the membership at `base`.
     private var memberships: [MembershipRecord]
 
@@ -45,7 +45,7 @@ struct RaftLog: Hashable, Sendable {
         (memberships.last { $0.index <= index } ?? memberships[0]).membership
     }
 
-    func entry(at index: LogIndex) -> Entry? {
+    func entry(at index: LogIndex) -> LogEntry? {
         index > base.index && index <= last.index ? entries[offset(of: index)] : nil
     }
 
@@ -59,7 +59,7 @@ struct RaftLog: Hashable, Sendable {
 
     /// Returns the entries starting at `first`, limited to `count` entries and `size` bytes. The first entry is
     /// returned even if it exceeds `size`.
-    func entries(from first: LogIndex, count: Int, weight: Int) -> [Entry] {
+    func entries(from first: LogIndex, count: Int, weight: Int) -> [LogEntry] {
         guard first > base.index && first <= last.index else { return [] }
         let start = offset(of: first)
         var end = start
@@ -73,7 +73,7 @@ struct RaftLog: Hashable, Sendable {
     }
 
     /// Returns the entries from `first` through `last`. Both must be in the log unless the range is empty.
-    func entries(_ first: LogIndex, through last: LogIndex) -> ArraySlice<Entry> {
+    func entries(_ first: LogIndex, through last: LogIndex) -> ArraySlice<LogEntry> {
         first > last ? [] : entries[offset(of: first)...offset(of: last)]
     }
 
@@ -99,7 +99,7 @@ struct RaftLog: Hashable, Sendable {
         }
     }
 
-    mutating func append(_ entry: Entry) {
+    mutating func append(_ entry: LogEntry) {
         entries.append(entry)
         if case .membership(let membership) = entry.payload {
             memberships.append(MembershipRecord(index: entry.index, membership: membership))
@@ -107,7 +107,7 @@ struct RaftLog: Hashable, Sendable {
     }
 
     /// Removes and returns the entries from `first` onward. Membership changes among them are reverted.
-    mutating func truncate(from first: LogIndex) -> [Entry] {
+    mutating func truncate(from first: LogIndex) -> [LogEntry] {
         let start = offset(of: first)
         let removed = Array(entries[start...])
         entries.removeSubrange(start...)
@@ -116,7 +116,7 @@ struct RaftLog: Hashable, Sendable {
     }
 
     /// Discards the whole log and restarts it from a snapshot that the leader sent.
-    mutating func restart(from snapshot: Snapshot) {
+    mutating func restart(from snapshot: RaftSnapshot) {
         self.snapshot = snapshot
         base = snapshot.position
         entries = []
@@ -124,7 +124,7 @@ struct RaftLog: Hashable, Sendable {
     }
 
     /// Discards the entries that a locally taken `snapshot` covers, except for the last `retained` of them.
-    mutating func compact(to snapshot: Snapshot, retaining retained: UInt64) {
+    mutating func compact(to snapshot: RaftSnapshot, retaining retained: UInt64) {
         self.snapshot = snapshot
         let through = LogIndex(snapshot.index.number - min(snapshot.index.number, retained))
         guard through > base.index, let term = term(at: through) else { return }
@@ -138,7 +138,7 @@ struct RaftLog: Hashable, Sendable {
     private func offset(of index: LogIndex) -> Int { Int(index.number - base.index.number) - 1 }
 }
 
-extension Entry {
+extension LogEntry {
     package var position: LogPosition { LogPosition(term: term, index: index) }
 
     /// The number of bytes that this entry counts for against size limits, including an allowance for framing.
@@ -151,6 +151,6 @@ extension Entry {
     }
 }
 
-extension Snapshot {
+extension RaftSnapshot {
     package var position: LogPosition { LogPosition(term: term, index: index) }
 }

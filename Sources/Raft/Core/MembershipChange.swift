@@ -5,7 +5,7 @@ import Posix
 extension Raft {
     package mutating func changeMembership(
         _ change: MembershipChange, at now: Instant
-    ) throws(MembershipRefusal) {
+    ) throws(MembershipChangeError) {
         advanceClock(to: now)
         guard leadership != nil else { throw .notLeader(leader: leader) }
         guard membershipIsSettled else { throw .changeUnderWay }
@@ -20,7 +20,7 @@ extension Raft {
         return !membership.isJoint && log.membershipIndex <= commit
     }
 
-    private func membership(after change: MembershipChange) throws(MembershipRefusal) -> Membership {
+    private func membership(after change: MembershipChange) throws(MembershipChangeError) -> Membership {
         var new = membership
         switch change {
         case .addLearner(let node):
@@ -42,7 +42,7 @@ extension Raft {
         return new
     }
 
-    private func checkRoom(for node: NodeID) throws(MembershipRefusal) {
+    private func checkRoom(for node: NodeID) throws(MembershipChangeError) {
         if membership.contains(node) { throw .alreadyMember }
         if membership.everyone.count >= limits.members { throw .tooManyMembers }
     }
@@ -82,13 +82,13 @@ extension Raft {
         appendAsLeader(.membership(membership))
         let known = leadership?.peers ?? []
         var peers = membership.everyone.filter { $0 != id }.map { node in
-            var peer = known.first { $0.id == node } ?? Progress(id: node, next: log.last.index.next)
+            var peer = known.first { $0.id == node } ?? ReplicationProgress(id: node, next: log.last.index.next)
             peer.departure = nil
             return peer
         }
         for var peer in known where !membership.contains(peer.id) {
             let end = now + timing.electionMaximum * Self.farewells
-            peer.departure = peer.departure ?? Progress.Departure(through: log.last.index, at: end)
+            peer.departure = peer.departure ?? ReplicationProgress.PendingRemoval(through: log.last.index, at: end)
             peers.append(peer)
         }
         leadership?.peers = peers

@@ -1,6 +1,6 @@
 /// Rejects terms and indexes that are further ahead than a cluster could have advanced since this node last heard from
 /// it. A bogus number would be permanent, because an adopted value is persisted and all later values count up from it.
-struct Plausibility: Hashable, Sendable {
+struct PlausibilityCheck: Hashable, Sendable {
     /// The number of elections that this node may have missed. At one election every 25 ms, they would take 800 years.
     static let terms: UInt64 = 1 << 40
     /// The number of log entries that this node may have missed. At 100,000 entries per second, they would take 80
@@ -17,14 +17,14 @@ extension Raft {
 
     /// Returns whether `message` should be processed at all. An implausibly high term is accepted only if a majority of
     /// the voters claims one, or if this node is joining and knows no voters yet.
-    mutating func believes(_ message: Message, from sender: NodeID) -> Bool {
+    mutating func believes(_ message: RaftMessage, from sender: NodeID) -> Bool {
         guard isPlausible(message.highestIndex) else { return false }
-        let limit = Term(term.number + Plausibility.terms)
+        let limit = Term(term.number + PlausibilityCheck.terms)
         guard let claimed = message.highestTerm, claimed > limit else {
             plausibility.claims[sender] = nil
             return true
         }
-        guard claimed.number < CodingLimit.largestTerm else { return false }
+        guard claimed.number < RaftCodingLimits.largestTerm else { return false }
         if membership.voters.isEmpty { return true }
         plausibility.claims[sender] = claimed
         let claims = plausibility.claims
@@ -33,12 +33,12 @@ extension Raft {
         return true
     }
 
-    func isPlausible(_ index: LogIndex) -> Bool { index.number <= log.last.index.number + Plausibility.entries }
+    func isPlausible(_ index: LogIndex) -> Bool { index.number <= log.last.index.number + PlausibilityCheck.entries }
 
-    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + Plausibility.terms }
+    func isPlausible(_ term: Term) -> Bool { term.number <= self.term.number + PlausibilityCheck.terms }
 }
 
-extension Message {
+extension RaftMessage {
     fileprivate var highestTerm: Term? {
         switch self {
         case .preVoteRequest(let request), .voteRequest(let request): max(request.term, request.releasedThrough)

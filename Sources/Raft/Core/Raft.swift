@@ -9,7 +9,7 @@ import Posix
 /// the disk write. Followers append it and reply once it is durable (FollowerState.swift). A majority of replies
 /// commits it (Replication.swift), and `ready` returns it to be applied.
 package struct Raft: Hashable, Sendable {
-    let settings: Settings
+    let settings: RaftSettings
     var random: RandomSource
     /// The latest time that was passed to the core.
     var now: Instant
@@ -27,25 +27,25 @@ package struct Raft: Hashable, Sendable {
 
     /// The known leader of the current term. It is this node's ID if and only if `leadership` is set.
     var leader: NodeID?
-    var following: Following
+    var following: FollowerState
     /// The election in progress. It is never set together with `leadership`. A candidate or leader has always voted for
     /// itself.
-    var campaign: Campaign?
-    var leadership: Leadership?
+    var campaign: ElectionCampaign?
+    var leadership: LeaderState?
     /// The time at which this node starts an election, if it is a voter and not the leader.
     var electionDeadline: Instant
     var contact: LeaderContact
     /// The term up to which all leases are known to have been released.
     var releasedThrough = Term.zero
-    var promise: LeasePromise?
+    var promise: LongLeasePromise?
     /// The nodes that should become leader only if no other voter can.
     var spared: Set<NodeID> = []
     /// The newest term in which this node was leader or heard from one since it started.
     var newestLed = Term.zero
     let startedAt: Instant
-    var borrowed: Borrowed?
+    var borrowed: BorrowedResources?
     /// The host's borrowing preferences, or nil until the host takes part in lending.
-    var wish: BorrowerWish?
+    var wish: BorrowerRequest?
     /// The random ID by which lenders identify this process. A replacement process adopts it and so keeps the grants.
     var boot: UInt64
     /// The last index of the log that was recovered at startup, whether committed or not.
@@ -54,7 +54,7 @@ package struct Raft: Hashable, Sendable {
     var replayTarget = LogPosition.zero
     var commitToRecord = LogIndex.zero
 
-    var plausibility = Plausibility()
+    var plausibility = PlausibilityCheck()
     /// The disk space that remains for the log after the writes in flight, or `Int.max` while space is plentiful.
     package var room = Int.max
     /// Whether the host uses the lease for anything but reads. If not, a single-node cluster runs no periodic heartbeat
@@ -65,7 +65,7 @@ package struct Raft: Hashable, Sendable {
 
     /// - Parameter resumeState: The state of the process that this one replaces, or nil for a normal start.
     package init(
-        _ settings: Settings, recovered: RecoveredState, continuing continuation: Continuation? = nil, at now: Instant
+        _ settings: RaftSettings, recovered: RecoveredState, continuing continuation: RaftResumeState? = nil, at now: Instant
     ) {
         self.settings = settings
         random = RandomSource(seed: settings.seed)
@@ -81,11 +81,11 @@ package struct Raft: Hashable, Sendable {
         startedAt = now
         handedOut = log.base.index
         applied = log.base.index
-        following = Following(matched: commit)
+        following = FollowerState(matched: commit)
         contact = LeaderContact(leader: nil, term: nil, at: now)
         electionDeadline = now
         if hardState.promised > .zero {
-            promise = LeasePromise(term: hardState.promised, until: now + settings.timing.pauseGuard)
+            promise = LongLeasePromise(term: hardState.promised, until: now + settings.timing.pauseGuard)
         }
         electionDeadline = drawElectionDeadline()
         if let continuation { resume(continuation) }
@@ -93,8 +93,8 @@ package struct Raft: Hashable, Sendable {
     }
 
     package var id: NodeID { settings.id }
-    var timing: Timing { settings.timing }
-    var limits: Limits { settings.limits }
+    var timing: RaftTiming { settings.timing }
+    var limits: RaftLimits { settings.limits }
     package var term: Term { hardState.term }
     package var membership: Membership {
         _read { yield log.membership }
@@ -102,7 +102,7 @@ package struct Raft: Hashable, Sendable {
     package var last: LogPosition { log.last }
     package var snapshotIndex: LogIndex { log.snapshot?.index ?? .zero }
 
-    package var role: Role {
+    package var role: RaftRole {
         if leadership != nil { return .leader }
         switch campaign?.kind {
         case .preVote: return .preCandidate
@@ -122,7 +122,7 @@ package struct Raft: Hashable, Sendable {
     }
 
     /// Processes a message from another node. The caller is responsible for authenticating `sender`.
-    package mutating func step(_ message: Message, from sender: NodeID, at now: Instant) {
+    package mutating func step(_ message: RaftMessage, from sender: NodeID, at now: Instant) {
         advanceClock(to: now)
         guard sender != id, believes(message, from: sender) else { return }
         if let term = message.adoptedTerm, term > self.term { becomeFollower(in: term, of: nil) }
@@ -211,8 +211,8 @@ package struct Raft: Hashable, Sendable {
 
     mutating func advanceClock(to now: Instant) { self.now = max(self.now, now) }
 
-    mutating func send(_ message: Message, to node: NodeID) {
-        output.messages.append(Envelope(to: node, message: message))
+    mutating func send(_ message: RaftMessage, to node: NodeID) {
+        output.messages.append(OutgoingMessage(to: node, message: message))
     }
 
     mutating func fail(_ proposal: ProposalID, _ reason: ProposalFailure) {

@@ -6,13 +6,13 @@ import Posix
 /// `committed`, install `restore`, and complete reads and proposals. No step waits for the disk. The core holds back
 /// messages that depend on a write until `Raft.persisted` reports that write.
 package struct Ready: Hashable, Sendable {
-    package var messages: [Envelope] = []
+    package var messages: [OutgoingMessage] = []
     package var write: WriteTicket?
     /// The entries to apply, in order and without gaps. Call `Raft.applied(through:)` afterwards.
-    package var committed: [Entry] = []
+    package var committed: [LogEntry] = []
     /// A snapshot from the leader that has not been stored yet. Either replace the applied state with it and call
     /// `Raft.restored`, or keep the current state and call `Raft.rejected`.
-    package var restore: Snapshot?
+    package var restore: RaftSnapshot?
     package var servedReads: [ServedRead] = []
     package var failedReads: [FailedRead] = []
     package var failedProposals: [FailedProposal] = []
@@ -25,11 +25,11 @@ package struct Ready: Hashable, Sendable {
     package var isEmpty: Bool { self == Ready() }
 }
 
-package struct Envelope: Hashable, Sendable {
+package struct OutgoingMessage: Hashable, Sendable {
     package var to: NodeID
-    package var message: Message
+    package var message: RaftMessage
 
-    package init(to: NodeID, message: Message) {
+    package init(to: NodeID, message: RaftMessage) {
         self.to = to
         self.message = message
     }
@@ -49,13 +49,13 @@ package struct WriteTicket: Hashable, Sendable {
     /// The new hard state, or nil if it is unchanged.
     package var hardState: HardState?
     /// A snapshot received from the leader. It replaces the whole log, and `entries` follow it.
-    package var snapshot: Snapshot?
+    package var snapshot: RaftSnapshot?
     /// The entries to append. They overwrite the log from the index of the first one onward.
-    package var entries: [Entry]
+    package var entries: [LogEntry]
     /// The commit index to persist. It is written last, so that it never points beyond the durable log.
     package var commit: LogPosition?
 
-    package init(id: ID, hardState: HardState?, snapshot: Snapshot?, entries: [Entry], commit: LogPosition? = nil) {
+    package init(id: ID, hardState: HardState?, snapshot: RaftSnapshot?, entries: [LogEntry], commit: LogPosition? = nil) {
         self.commit = commit
         self.id = id
         self.hardState = hardState
@@ -122,9 +122,9 @@ package enum ReadFailure: Error, Hashable, Sendable {
 /// The Raft state that a node reads from its disk at startup.
 package struct RecoveredState: Sendable {
     package var hardState: HardState
-    package var snapshot: Snapshot?
+    package var snapshot: RaftSnapshot?
     /// The log entries, without gaps. They may include entries that the snapshot covers.
-    package var entries: [Entry]
+    package var entries: [LogEntry]
     /// The last persisted commit index. It is nil if the record was lost or an older release was the last to use the
     /// disk.
     package var commit: LogPosition?
@@ -133,7 +133,7 @@ package struct RecoveredState: Sendable {
     package var foundingMembership: Membership
 
     package init(
-        hardState: HardState = HardState(), snapshot: Snapshot? = nil, entries: [Entry] = [],
+        hardState: HardState = HardState(), snapshot: RaftSnapshot? = nil, entries: [LogEntry] = [],
         commit: LogPosition? = .zero, foundingMembership: Membership
     ) {
         self.commit = commit

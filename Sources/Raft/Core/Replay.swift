@@ -22,7 +22,7 @@ extension Raft {
     package var isCommitUnknown: Bool { isReplaying && commit < replayTarget.index }
 
     /// All log entries that are not applied yet, whether or not they are committed.
-    package var unappliedEntries: [Entry] { Array(log.entries(applied.next, through: log.last.index)) }
+    package var unappliedEntries: [LogEntry] { Array(log.entries(applied.next, through: log.last.index)) }
 
     /// The commit index for the next write, or nil if none is due. None is written during replay, because it would be
     /// lower than what the node has already served.

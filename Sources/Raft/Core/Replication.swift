@@ -25,14 +25,14 @@ extension Raft {
         guard let leadership else { return .notLeader(leader: leader) }
         if command.count > limits.proposalBytes { return .tooLarge }
         if leadership.handover != nil { return .handingOver }
-        if room < .max, command.count + RoomLimit.command > room { return .diskFull }
+        if room < .max, command.count + DiskSpaceThresholds.command > room { return .diskFull }
         if leadership.uncommittedWeight >= limits.uncommittedBytes { return .overloaded }
         appendAsLeader(.command(id, command))
         return nil
     }
 
-    mutating func appendAsLeader(_ payload: Entry.Payload) {
-        let entry = Entry(term: term, index: log.last.index.next, payload: payload)
+    mutating func appendAsLeader(_ payload: LogEntry.Payload) {
+        let entry = LogEntry(term: term, index: log.last.index.next, payload: payload)
         log.append(entry)
         use([entry])
         leadership?.uncommittedWeight += entry.weight
@@ -78,7 +78,7 @@ extension Raft {
     }
 
     /// Returns the last index to replicate to `peer`. For a removed member, this is its removal entry.
-    private func end(of peer: Progress) -> LogIndex { peer.departure?.through ?? log.last.index }
+    private func end(of peer: ReplicationProgress) -> LogIndex { peer.departure?.through ?? log.last.index }
 
     /// Sends a commit index that no append has carried, in a heartbeat that repeats the newest round's stamp. This
     /// happens when the commit notice is due, or immediately if the member is waiting for the commit.

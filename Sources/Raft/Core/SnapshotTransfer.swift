@@ -2,8 +2,8 @@ import Posix
 
 /// The leader's state while it sends a snapshot to a member. The transfer keeps using this snapshot even if the leader
 /// takes a newer one.
-struct SnapshotSending: Hashable, Sendable {
-    let snapshot: Snapshot
+struct OutgoingSnapshot: Hashable, Sendable {
+    let snapshot: RaftSnapshot
     /// The number of bytes that the member has acknowledged.
     var received = 0
     /// The offset of the next byte to send.
@@ -11,11 +11,11 @@ struct SnapshotSending: Hashable, Sendable {
     /// Whether every chunk has been sent at least once. An empty state is sent as one empty chunk.
     var isSent = false
 
-    init(snapshot: Snapshot) { self.snapshot = snapshot }
+    init(snapshot: RaftSnapshot) { self.snapshot = snapshot }
 }
 
 /// A snapshot that a follower is receiving. It is only held in memory, so the transfer starts over after a restart.
-struct SnapshotReceiving: Hashable, Sendable {
+struct IncomingSnapshot: Hashable, Sendable {
     var last: LogPosition
     var membership: Membership
     var totalBytes: UInt64
@@ -29,9 +29,9 @@ struct SnapshotReceiving: Hashable, Sendable {
 
     func isPart(_ chunk: SnapshotChunk) -> Bool { chunk.last == last && chunk.totalBytes == totalBytes }
 
-    var completed: Snapshot? {
+    var completed: RaftSnapshot? {
         guard UInt64(state.count) == totalBytes else { return nil }
-        return Snapshot(index: last.index, term: last.term, membership: membership, state: state)
+        return RaftSnapshot(index: last.index, term: last.term, membership: membership, state: state)
     }
 }
 
@@ -95,7 +95,7 @@ extension Raft {
             let reply = SnapshotReply(term: term, last: chunk.last, received: chunk.totalBytes)
             return send(.snapshotReply(reply), to: sender)
         }
-        if following.receiving?.isPart(chunk) != true { following.receiving = SnapshotReceiving(of: chunk) }
+        if following.receiving?.isPart(chunk) != true { following.receiving = IncomingSnapshot(of: chunk) }
         if following.receiving?.state.count == Int(chunk.offset) { following.receiving?.state += chunk.bytes }
         guard let receiving = following.receiving else { return }
         if let snapshot = receiving.completed {
@@ -109,7 +109,7 @@ extension Raft {
 
     /// Reports that the host has loaded the snapshot from `Ready.restore`, which now also replaces the log. Like an
     /// append, the snapshot is acknowledged once it is durable.
-    package mutating func restored(_ snapshot: Snapshot, at now: Instant) {
+    package mutating func restored(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         log.restart(from: snapshot)
         writes.restarted(from: snapshot)
@@ -122,22 +122,22 @@ extension Raft {
 
     /// Reports that the host could not load the snapshot from `Ready.restore` and has kept its state. The snapshot is
     /// requested again later, because the cause may be gone by then or a new leader may have a different one.
-    package mutating func refused(_ snapshot: Snapshot, at now: Instant) {
+    package mutating func refused(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
-        following.refusedSnapshot = RefusedSnapshot(last: snapshot.position, until: self.now + Self.snapshotPause)
+        following.refusedSnapshot = RejectedSnapshot(last: snapshot.position, until: self.now + Self.snapshotPause)
     }
 
     private static var snapshotPause: Nanoseconds { .seconds(10) }
 
     /// Combines the host's encoded `state` with the index, term and membership of the last applied entry.
-    package func snapshot(ofAppliedState state: [UInt8]) -> Snapshot {
-        Snapshot(
+    package func snapshot(ofAppliedState state: [UInt8]) -> RaftSnapshot {
+        RaftSnapshot(
             index: applied, term: log.term(at: applied) ?? log.base.term, membership: log.membership(at: applied),
             state: state)
     }
 
     /// Reports that a locally taken snapshot is durable, and compacts the log that it covers.
-    package mutating func snapshotTaken(_ snapshot: Snapshot, at now: Instant) {
+    package mutating func snapshotTaken(_ snapshot: RaftSnapshot, at now: Instant) {
         advanceClock(to: now)
         guard snapshot.index > snapshotIndex, snapshot.index <= applied else { return }
         log.compact(to: snapshot, retaining: limits.retainedEntries)
@@ -146,7 +146,7 @@ extension Raft {
 
 extension SnapshotChunk {
     /// Returns whether the snapshot is within the size limit and this chunk lies within the snapshot.
-    fileprivate func isWellFormed(within limits: Limits) -> Bool {
+    fileprivate func isWellFormed(within limits: RaftLimits) -> Bool {
         guard totalBytes <= UInt64(limits.snapshotBytes), offset <= totalBytes else { return false }
         return UInt64(bytes.count) <= totalBytes - offset
     }

@@ -17,7 +17,7 @@ struct WriteTracker: Hashable, Sendable {
     private(set) var requestedCommit: LogIndex
     /// The index of the first entry that has not been included in any ticket.
     private var firstUnwritten: LogIndex
-    private var unwrittenSnapshot: Snapshot?
+    private var unwrittenSnapshot: RaftSnapshot?
     private var requestedHardState: HardState
     private var pending: [Pending] = []
     private var lastTicket: UInt64 = 0
@@ -44,7 +44,7 @@ struct WriteTracker: Hashable, Sendable {
     }
 
     /// Records that `snapshot` has replaced the whole log.
-    mutating func restarted(from snapshot: Snapshot) {
+    mutating func restarted(from snapshot: RaftSnapshot) {
         durable = .zero
         firstUnwritten = snapshot.index.next
         unwrittenSnapshot = snapshot

@@ -7,23 +7,23 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
 
     /// Throws unless `apply` can decode the command. Every command passes this check before it enters the log. It may
     /// be called from any thread.
-    static func check(_ command: [UInt8]) throws(DecodingFault)
+    static func check(_ command: [UInt8]) throws(BinaryDecodingError)
     /// The newest applied entry whose effect must survive a restart without a quorum (see `ServedState`).
     var lastDurableChange: LogIndex { get }
     /// Called before the first turn if the commit index is unknown, with the entries that follow the restored snapshot.
-    func presumeCommitted(_ entries: [Entry])
+    func presumeCommitted(_ entries: [LogEntry])
     /// Applies a committed command. Every node applies the same commands in the same order. An undecodable command must
     /// change nothing and throw. The node then stops, because other nodes may have applied the command.
-    func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntry) -> Outcome
+    func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> Outcome
     /// Takes a cheap copy of the applied state and returns a closure that encodes it later on the snapshot thread.
     func snapshotEncoder() -> SnapshotEncoder
     /// Replaces the applied state with one that `snapshotEncoder` produced on this or another node. If it throws, the
     /// state must be unchanged.
-    func restore(_ state: [UInt8], through index: LogIndex) throws(RestoreFailure)
+    func restore(_ state: [UInt8], through index: LogIndex) throws(SnapshotRestoreError)
     /// Called at the end of each turn of the consensus loop, and no later than the deadline that the previous call
     /// returned. After a result with `isIdle` set, it is only called periodically and when something other than a lease
     /// expiry has changed.
-    func turn(_ view: TurnView) -> HostTurn
+    func turn(_ view: HostTurnContext) -> HostTurnResult
     /// Called instead of `turn` when the host is idle and the lease has merely been extended. Returns the deadline for
     /// the next `turn`.
     func extended(_ lease: Lease) -> Instant
@@ -39,34 +39,34 @@ package protocol ConsensusHost: AnyObject, SendableMetatype {
     func received(visitor: Int32, _ word: UInt64)
 }
 
-package struct UnreadableEntry: Error, Equatable, Sendable, CustomStringConvertible {
+package struct UnreadableEntryError: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }
 }
 
-package struct RestoreFailure: Error, Equatable, Sendable, CustomStringConvertible {
+package struct SnapshotRestoreError: Error, Equatable, Sendable, CustomStringConvertible {
     package let reason: String
     package init(_ reason: String) { self.reason = reason }
     package var description: String { reason }
 }
 
 /// The host's requests to Raft at the end of a turn.
-package struct HostTurn: Sendable {
+package struct HostTurnResult: Sendable {
     /// The latest time at which the host needs its next turn.
     package var deadline: Instant
     /// The resources that this node lends to each peer while it is the leader. Every turn returns the complete set.
-    package var lent: [NodeID: [Right]]
+    package var lent: [NodeID: [LendableResource]]
     package var long: Set<NodeID>
     /// The host's borrowing preferences, or nil if it does not take part in lending.
-    package var wish: BorrowerWish?
+    package var wish: BorrowerRequest?
     /// Whether the host can skip turns in which nothing happens except lease extensions.
     package var isSettled: Bool
     /// False if the host does nothing that requires the leader lease.
     package var needsLease: Bool
 
     package init(
-        deadline: Instant, lent: [NodeID: [Right]] = [:], long: Set<NodeID> = [], wish: BorrowerWish? = nil,
+        deadline: Instant, lent: [NodeID: [LendableResource]] = [:], long: Set<NodeID> = [], wish: BorrowerRequest? = nil,
         isSettled: Bool = false, needsLease: Bool = true
     ) {
         self.deadline = deadline
@@ -79,13 +79,13 @@ package struct HostTurn: Sendable {
 }
 
 /// The consensus state that is passed to the host at the end of a turn.
-package struct TurnView: Sendable {
+package struct HostTurnContext: Sendable {
     package let now: Instant
-    package let raft: Status
+    package let raft: RaftCoreStatus
     package let connected: [NodeID]
     /// The total number of peer connections opened so far. An increase may mean that a peer has a new process that has
     /// not received anything yet.
     package let openedConnections: UInt64
     /// The problems that currently keep this node or its peers from taking part in the cluster.
-    package let complaints: [Complaint]
+    package let complaints: [ConsensusProblem]
 }

@@ -2,9 +2,9 @@ import Posix
 
 /// A result from the disk threads or the resolver. These events are never dropped, because each one completes a request
 /// of the loop.
-private enum Arrival: Sendable {
+private enum HelperEvent: Sendable {
     case disk(DiskThread<FileSystem>.Completion)
-    case resolved(Resolver.Answer)
+    case resolved(PeerNameResolver.Answer)
 }
 
 /// The event loop of the consensus thread. It feeds events to the Raft core and the host, and sends their output.
@@ -29,25 +29,25 @@ final class ConsensusLoop<Host: ConsensusHost> {
 
     let options: RaftNodeOptions
     let host: Host
-    let pacemaker: Pacemaker
-    let transport: Transport
+    let pacemaker: HeartbeatLoop
+    let transport: PeerTransport
     let disk: DiskThread<FileSystem>
     var proposals: PendingProposals<Host.Outcome>
     var reads: PendingReads
     var writes: OutstandingWrites
     var snapshots: SnapshotSchedule
-    var complaints = Complaints()
+    var complaints = ConsensusProblemMonitor()
     /// Becomes false at the first entry that cannot be decoded, after which nothing more is applied.
     var mayApply = true
     var isMeasuring = false
     var now: Instant
     private let lock: DirectoryLock
     private let requests: Mailbox<RaftNode<Host>.Request>
-    private let arrivals: Mailbox<Arrival>
-    private let resolver: Resolver
+    private let arrivals: Mailbox<HelperEvent>
+    private let resolver: PeerNameResolver
     let publish: (RaftStatus) -> Void
-    let times: RaftTimes
-    var leadershipLog = LeadershipLog()
+    let times: RaftLatencyStats
+    var leadershipLog = LeaderChangeLogger()
     /// The deadline for stopping, or nil unless the node is stopping. The loop exits earlier as soon as the node is not
     /// the leader.
     private var endsAt: Instant?
@@ -55,42 +55,42 @@ final class ConsensusLoop<Host: ConsensusHost> {
     /// Whether a new process is taking over this node. The loop then exits as soon as no work is in progress.
     private(set) var isBeingSuspended = false
     /// The state from which the node's next process resumes. It is set when the loop has been suspended.
-    private(set) var continuation: Continuation?
+    private(set) var continuation: RaftResumeState?
 
     init(
-        _ resources: consuming NodeResources, host: Host, requests: Mailbox<RaftNode<Host>.Request>,
-        times: RaftTimes, publish: @escaping (RaftStatus) -> Void
+        _ resources: consuming RaftNodeResources, host: Host, requests: Mailbox<RaftNode<Host>.Request>,
+        times: RaftLatencyStats, publish: @escaping (RaftStatus) -> Void
     ) throws(RaftNodeError) {
         let options = resources.options
         let recovered = resources.recovered
         let identity = resources.storage.identity
         if let snapshot = recovered.snapshot {
-            do throws(RestoreFailure) { try host.restore(snapshot.state, through: snapshot.index) } catch {
+            do throws(SnapshotRestoreError) { try host.restore(snapshot.state, through: snapshot.index) } catch {
                 throw .restore(error)
             }
         }
         let boot = UInt64.random(in: 1...UInt64.max)
         now = Instant.now()
         let raft = Raft(
-            Settings(id: options.id, timing: options.timing, limits: options.limits, seed: boot),
+            RaftSettings(id: options.id, timing: options.timing, limits: options.limits, seed: boot),
             recovered: RecoveredState(
                 hardState: recovered.hardState, snapshot: recovered.snapshot, entries: recovered.entries,
                 commit: recovered.commit, foundingMembership: options.founding),
             continuing: options.passed?.continuation, at: now)
         if raft.isCommitUnknown { host.presumeCommitted(raft.unappliedEntries) }
         do throws(SystemError) {
-            let arrivals = try Mailbox<Arrival>(capacity: Self.arrivalCapacity)
-            let resolver = try Resolver(lookUp: options.lookUp) { arrivals.post(.resolved($0)) }
+            let arrivals = try Mailbox<HelperEvent>(capacity: Self.arrivalCapacity)
+            let resolver = try PeerNameResolver(lookUp: options.lookUp) { arrivals.post(.resolved($0)) }
             let poller = try SharedPoller()
             disk = try DiskThread(resources.storage, syncTimes: times.syncs) { arrivals.post(.disk($0)) }
-            transport = try Transport(
+            transport = try PeerTransport(
                 local: .init(
-                    cluster: ClusterTitle(name: options.cluster, life: Self.life(of: recovered, options)),
+                    cluster: QualifiedClusterName(name: options.cluster, life: Self.life(of: recovered, options)),
                     id: options.id, incarnation: identity.incarnation, starts: resources.starts),
                 certificate: resources.certificate, listener: resources.listener, registry: recovered.peers,
                 memory: resources.memory, poller: poller,
                 firstToken: Token.firstOfTransport, resolve: { resolver.resolve($0) })
-            pacemaker = try Pacemaker(raft, transport, poller, times) { host.extended($0) }
+            pacemaker = try HeartbeatLoop(raft, transport, poller, times) { host.extended($0) }
             try poller.add(requests.descriptor, .read, token: Token.requests)
             try poller.add(arrivals.descriptor, .read, token: Token.arrivals)
             self.arrivals = arrivals
@@ -111,7 +111,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
 
     private static func life(
         of recovered: NodeStorage<FileSystem>.Recovered, _ options: RaftNodeOptions
-    ) -> ClusterTitle.Life {
+    ) -> QualifiedClusterName.IncarnationState {
         if let incarnation = recovered.peers.cluster { return .later(incarnation) }
         let hasNothing =
             recovered.hardState == HardState() && recovered.snapshot == nil && recovered.entries.isEmpty
@@ -131,7 +131,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         return failure
     }
 
-    private func turn(_ events: [Pacemaker.Event]) {
+    private func turn(_ events: [HeartbeatLoop.Event]) {
         now = Instant.now()
         for event in events {
             switch event.token {
@@ -163,7 +163,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
                 complaints.nextLook, endsAt ?? .distantFuture))
     }
 
-    private func handle(_ events: [Pacemaker.Event], _ order: Transport.Order) {
+    private func handle(_ events: [HeartbeatLoop.Event], _ order: PeerTransport.Priority) {
         for event in events
         where event.token >= Token.firstOfTransport && transport.order(of: event.token) == order {
             transport.handle(token: event.token, readiness: event.readiness, at: now)
@@ -221,7 +221,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
     private func stop(graceful: Bool) {
         endsAt = graceful ? now + Self.gracefulStopTime : now
         guard graceful else { return }
-        do throws(TransferRefusal) { try raft.transferLeadership(to: nil, at: now) } catch { raft.stepDown(at: now) }
+        do throws(LeadershipTransferError) { try raft.transferLeadership(to: nil, at: now) } catch { raft.stepDown(at: now) }
     }
 
     private func take(_ request: RaftNode<Host>.Request) {
@@ -250,12 +250,12 @@ final class ConsensusLoop<Host: ConsensusHost> {
         case .prepareToPause: raft.prepareToPause(at: now)
         case .suspend: isBeingSuspended = true
         case .transfer(let target, let completion):
-            do throws(TransferRefusal) {
+            do throws(LeadershipTransferError) {
                 try raft.transferLeadership(to: target, at: now)
                 completion(nil)
             } catch { completion(error) }
         case .change(let change, let completion):
-            do throws(MembershipRefusal) {
+            do throws(MembershipChangeError) {
                 try raft.changeMembership(change, at: now)
                 completion(nil)
             } catch { completion(error) }
@@ -263,7 +263,7 @@ final class ConsensusLoop<Host: ConsensusHost> {
         }
     }
 
-    private func take(_ arrival: Arrival) {
+    private func take(_ arrival: HelperEvent) {
         switch arrival {
         case .resolved(let answer): transport.resolved(answer, at: now)
         case .disk(.written(let ticket)):

@@ -16,7 +16,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         case propose([UInt8], deadline: Instant, ProposalCompletion)
         case read(deadline: Instant, ReadCompletion)
         case perform(@Sendable (Host) -> Void)
-        case inspect(@Sendable (Host, Status, _ unapplied: [Entry]) -> Void)
+        case inspect(@Sendable (Host, RaftCoreStatus, _ unapplied: [LogEntry]) -> Void)
         case publish([UInt8])
         case note([UInt8], NodeID)
         case connect([PeerAddress], removed: Set<NodeID>)
@@ -25,8 +25,8 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
         case borrowerGone(NodeID, boot: UInt64)
         case stepDown
         case spare(Set<NodeID>)
-        case transfer(NodeID?, @Sendable (TransferRefusal?) -> Void)
-        case change(MembershipChange, @Sendable (MembershipRefusal?) -> Void)
+        case transfer(NodeID?, @Sendable (LeadershipTransferError?) -> Void)
+        case change(MembershipChange, @Sendable (MembershipChangeError?) -> Void)
         case prepareToPause
         case suspend
         case stop(graceful: Bool)
@@ -37,22 +37,22 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// The address on which this node listens for peers, with the port that was actually bound.
     package let listenAddress: SocketAddress
     package let identity: NodeIdentity
-    private let limits: Limits
+    private let limits: RaftLimits
     private let requests: Mailbox<Request>
     private let isClosed = Atomic(false)
-    private let launch: Mutex<NodeResources?>
+    private let launch: Mutex<RaftNodeResources?>
     private let published: Mutex<RaftStatus?>
-    package let times = RaftTimes()
+    package let times = RaftLatencyStats()
     private let thread = Mutex<Thread?>(nil)
     /// The descriptors of the data directory lock and the listener, valid while the node runs. A replacement process
     /// can take over with duplicates of them.
     package let descriptors: (lock: Int32, listener: Int32)
     /// The result of `suspend`, which the consensus thread sets as it exits.
-    private let suspension = Mutex<(isSuspended: Bool, continuation: Continuation?)>((false, nil))
+    private let suspension = Mutex<(isSuspended: Bool, continuation: RaftResumeState?)>((false, nil))
 
     /// Locks and reads the data directory, and opens the peer listener. No thread runs until `start` is called.
     package init(_ options: RaftNodeOptions) throws(RaftNodeError) {
-        let resources = try NodeResources.open(options)
+        let resources = try RaftNodeResources.open(options)
         listenAddress = resources.listenAddress
         identity = resources.storage.identity
         limits = options.limits
@@ -84,14 +84,14 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     package func propose(
         _ command: [UInt8], timeout: Nanoseconds, isLast: Bool = true, completion: @escaping ProposalCompletion
     ) {
-        do throws(DecodingFault) { try check(command) } catch { return completion(.failure(.beyondLimit(error))) }
+        do throws(BinaryDecodingError) { try check(command) } catch { return completion(.failure(.beyondLimit(error))) }
         if !post(.propose(command, deadline: Instant.now() + timeout, completion), wakes: isLast) {
             completion(.failure(hasStopped ? .stopping : .overloaded))
         }
     }
 
     /// Throws if `propose` would reject the command because nodes could not decode it from the log.
-    package func check(_ command: [UInt8]) throws(DecodingFault) {
+    package func check(_ command: [UInt8]) throws(BinaryDecodingError) {
         guard command.count <= limits.proposalBytes else { throw .commandTooLong(limit: limits.proposalBytes) }
         try Host.check(command)
     }
@@ -113,7 +113,7 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     package func perform(_ body: @escaping @Sendable (Host) -> Void) -> Bool { post(.perform(body)) }
 
     /// Runs `body` on the consensus thread like `perform`, and also passes it the status and the unapplied log entries.
-    package func inspect(_ body: @escaping @Sendable (Host, Status, _ unapplied: [Entry]) -> Void) -> Bool {
+    package func inspect(_ body: @escaping @Sendable (Host, RaftCoreStatus, _ unapplied: [LogEntry]) -> Void) -> Bool {
         post(.inspect(body))
     }
 
@@ -151,14 +151,14 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     /// Transfers leadership to `target`, or to the most up-to-date voter if `target` is nil. The completion receives
     /// nil once the transfer has started.
     package func transferLeadership(
-        to target: NodeID?, completion: @escaping @Sendable (TransferRefusal?) -> Void
+        to target: NodeID?, completion: @escaping @Sendable (LeadershipTransferError?) -> Void
     ) {
         if !post(.transfer(target, completion)) { completion(.notLeader(leader: nil)) }
     }
 
     /// Requests a membership change. The completion receives nil once the change has started.
     package func changeMembership(
-        _ change: MembershipChange, completion: @escaping @Sendable (MembershipRefusal?) -> Void
+        _ change: MembershipChange, completion: @escaping @Sendable (MembershipChangeError?) -> Void
     ) {
         if !post(.change(change, completion)) { completion(.notLeader(leader: nil)) }
     }
@@ -183,13 +183,13 @@ package final class RaftNode<Host: ConsensusHost>: Sendable {
     ///
     /// - Returns: Whether the node was suspended, as opposed to having failed or stopped, and the state from which the
     ///   next process resumes. If the state is nil, that process must start normally.
-    package func suspend() -> (isSuspended: Bool, continuation: Continuation?) {
+    package func suspend() -> (isSuspended: Bool, continuation: RaftResumeState?) {
         post(.suspend)
         thread.withLock { $0.take() }?.join()
         return suspension.withLock { $0 }
     }
 
-    private func run(_ resources: consuming NodeResources, _ host: Host) -> RaftNodeError? {
+    private func run(_ resources: consuming RaftNodeResources, _ host: Host) -> RaftNodeError? {
         let failure: RaftNodeError?
         do throws(RaftNodeError) {
             let loop = try ConsensusLoop(resources, host: host, requests: requests, times: times) { [self] status in

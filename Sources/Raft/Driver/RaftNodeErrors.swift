@@ -5,11 +5,11 @@ import TLS
 package enum RaftNodeError: Error, Equatable, Sendable, CustomStringConvertible {
     case storage(StorageError)
     case system(SystemError)
-    case timing(Timing.Fault)
-    case restore(RestoreFailure)
+    case timing(RaftTiming.ValidationError)
+    case restore(SnapshotRestoreError)
     /// The log has a committed command that this version cannot decode.
-    case entry(LogIndex, UnreadableEntry)
-    case certificate(TLSFailure)
+    case entry(LogIndex, UnreadableEntryError)
+    case certificate(TLSError)
     /// The other members report that this node was removed from the cluster.
     case removed
 
@@ -39,7 +39,7 @@ package enum ProposalError: Error, Equatable, Sendable {
     case diskFull
     /// The command exceeds a limit of the log or of the host's decoder. It was not appended, and retrying will not
     /// help.
-    case beyondLimit(DecodingFault)
+    case beyondLimit(BinaryDecodingError)
     /// The proposal timed out. It may still be committed.
     case timedOut
     /// Another leader took over, or this node installed a snapshot. The proposal may or may not be committed.
@@ -55,6 +55,6 @@ package enum ReadError: Error, Equatable, Sendable {
     case stopping
 }
 
-extension DecodingFault {
-    static func commandTooLong(limit: Int) -> DecodingFault { .tooLong(what: "change", limit: limit, offset: 0) }
+extension BinaryDecodingError {
+    static func commandTooLong(limit: Int) -> BinaryDecodingError { .tooLong(what: "change", limit: limit, offset: 0) }
 }

@@ -16,12 +16,12 @@ package struct RaftNodeOptions: Sendable {
     /// The node's certificate files. If set, peer connections use TLS, and peers need a certificate from the same CA.
     package var certificate: NodeCertificateFiles?
     /// The function that resolves the host names of peers.
-    package var lookUp = Resolver.system
-    package var timing = Timing.lan
-    package var limits = Limits()
+    package var lookUp = PeerNameResolver.system
+    package var timing = RaftTiming.lan
+    package var limits = RaftLimits()
     package var snapshot = SnapshotPolicy()
     /// The state inherited from the process that this one replaces, or nil for a normal start.
-    package var passed: PassedRaft?
+    package var passed: InheritedRaftState?
 
     package init(
         cluster: String, id: NodeID, listen: SocketAddress, dataDirectory: String, founding: Membership,
@@ -37,14 +37,14 @@ package struct RaftNodeOptions: Sendable {
 }
 
 /// The Raft resources that an old process passes to its replacement in an upgrade. The receiver owns the descriptors.
-package struct PassedRaft: Sendable {
+package struct InheritedRaftState: Sendable {
     /// The descriptor that holds the lock on the data directory.
     package var lock: Int32
     /// The listening socket for peer connections.
     package var listener: Int32
-    package var continuation: Continuation?
+    package var continuation: RaftResumeState?
 
-    package init(lock: Int32, listener: Int32, continuation: Continuation?) {
+    package init(lock: Int32, listener: Int32, continuation: RaftResumeState?) {
         self.lock = lock
         self.listener = listener
         self.continuation = continuation

@@ -3,7 +3,7 @@ import Posix
 /// A node's view of itself and its peers at the end of one turn of the consensus loop.
 package struct RaftStatus: Sendable {
     package var at: Instant
-    package var raft: Status
+    package var raft: RaftCoreStatus
     package var peers: [Peer]
 
     package struct Peer: Sendable {
@@ -23,7 +23,7 @@ package struct RaftStatus: Sendable {
         package var refusal: String?
     }
 
-    init(at now: Instant, raft: Status, transport: [Transport.PeerState]) {
+    init(at now: Instant, raft: RaftCoreStatus, transport: [PeerTransport.PeerState]) {
         at = now
         self.raft = raft
         peers = transport.map { peer in

@@ -3,7 +3,7 @@ import Posix
 import Synchronization
 
 /// Encodes an applied state, and throws if the result could not be decoded again.
-package typealias SnapshotEncoder = @Sendable () throws(DecodingFault) -> [UInt8]
+package typealias SnapshotEncoder = @Sendable () throws(BinaryDecodingError) -> [UInt8]
 
 /// Runs the two threads that write to disk. The first makes all waiting tickets durable with a single sync and reports
 /// their completion. The second saves the node's own snapshots, which can be large, so that votes and entries never
@@ -13,18 +13,18 @@ package final class DiskThread<D: Disk>: Sendable {
         case write(WriteTicket)
         /// Encodes the applied state and saves it in the given snapshot, whose `state` is still empty. The job starts
         /// once all earlier writes are durable, so a snapshot on disk is never ahead of the log or the term.
-        case snapshot(Snapshot, state: SnapshotEncoder)
+        case snapshot(RaftSnapshot, state: SnapshotEncoder)
         /// Deletes the log segments and older snapshots that a durable snapshot at this index covers.
         case forget(before: LogIndex)
         case peers(PeerRegistry)
-        case memory(PeerMemory)
+        case memory(PeerStartRegistry)
         /// Measures the free disk space and reports it with `Completion.diskSpace`.
         case measure
         case stop
     }
 
     private enum SnapshotJob: Sendable {
-        case save(Snapshot, state: SnapshotEncoder)
+        case save(RaftSnapshot, state: SnapshotEncoder)
         case stop
     }
 
@@ -32,14 +32,14 @@ package final class DiskThread<D: Disk>: Sendable {
         /// This ticket and all earlier ones are durable.
         case written(through: WriteTicket.ID)
         /// The snapshot is durable, so the log that it covers may be removed with `Job.compact`.
-        case snapshotSaved(Snapshot)
+        case snapshotSaved(RaftSnapshot)
         /// The snapshot was not saved for lack of disk space. The log still has all entries that it covers.
         case snapshotPostponed
         /// The snapshot was not saved because it could not be decoded again. The log still has all entries that it
         /// covers.
-        case snapshotUnreadable(DecodingFault)
+        case snapshotUnreadable(BinaryDecodingError)
         /// Reports the free disk space, on request and after every write while the disk is nearly full.
-        case room(DiskRoom)
+        case room(DiskSpace)
         /// A job failed, and nothing more will be written.
         case failed(StorageError)
     }
@@ -151,7 +151,7 @@ package final class DiskThread<D: Disk>: Sendable {
         for job in jobs {
             switch job {
             case .save(var snapshot, let state):
-                do throws(DecodingFault) { snapshot.state = try state() } catch {
+                do throws(BinaryDecodingError) { snapshot.state = try state() } catch {
                     deliver(.snapshotUnreadable(error))
                     continue
                 }

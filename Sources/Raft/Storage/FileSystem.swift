@@ -21,7 +21,7 @@ package final class FileSystem: Disk {
     private static let fillBytes = 256 << 10
 
     /// The file that `prepare` started most recently. At most one is prepared at a time.
-    private let prepared = Mutex<PreparedFile?>(nil)
+    private let prepared = Mutex<PreallocatedFile?>(nil)
     /// The path of the spare file, or nil if it has not been set up or has been used.
     private let spare = Mutex<String?>(nil)
 
@@ -78,7 +78,7 @@ package final class FileSystem: Disk {
 
     package func prepare(_ path: String, reserving bytes: Int) {
         prepared.withLock { prepared in
-            if prepared?.hasFailed != false { prepared = PreparedFile(path, reserving: bytes) }
+            if prepared?.hasFailed != false { prepared = PreallocatedFile(path, reserving: bytes) }
         }
     }
 

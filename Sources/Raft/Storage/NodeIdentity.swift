@@ -15,7 +15,7 @@ package struct NodeIdentity: Sendable {
     private static let title = "gwnode data directory 1"
 
     func encoded() -> [UInt8] {
-        SealedText(
+        ChecksummedTextFile(
             title: Self.title,
             lines: [
                 .init(key: "cluster", value: cluster),
@@ -27,8 +27,8 @@ package struct NodeIdentity: Sendable {
         ).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> NodeIdentity {
-        let text = try SealedText.decode(bytes, title: title)
+    static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> NodeIdentity {
+        let text = try ChecksummedTextFile.decode(bytes, title: title)
         guard let node = UInt64(try text.value("node")), node > 0,
             let incarnation = UInt64(try text.value("incarnation"), radix: 16)
         else {

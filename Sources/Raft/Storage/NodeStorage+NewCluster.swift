@@ -9,7 +9,7 @@ extension NodeStorage {
     /// The identity file is written last. A directory without it is rejected, so no node can run on the result of an
     /// interrupted restore.
     package static func restore(
-        _ snapshot: Snapshot, in directory: String, disk: D, owner: Owner, cluster: ClusterIncarnation
+        _ snapshot: RaftSnapshot, in directory: String, disk: D, owner: Owner, cluster: ClusterIncarnation
     ) throws(StorageError) {
         try expectEmpty(directory, disk)
         let identity = NodeIdentity(
@@ -53,12 +53,12 @@ extension NodeStorage {
         let term = recovered.hardState.term.next
         var payloads = commands.enumerated().map { sequence, command in
             let id = ProposalID(node: identity.node, boot: boot, sequence: UInt64(sequence) + 1)
-            return Entry.Payload.command(id, command)
+            return LogEntry.Payload.command(id, command)
         }
         payloads.append(.membership(Membership(voters: [identity.node])))
         let entries = payloads.map { payload in
             last = last.next
-            return Entry(term: term, index: last, payload: payload)
+            return LogEntry(term: term, index: last, payload: payload)
         }
         try persist([
             WriteTicket(

@@ -10,7 +10,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     private let disk: D
     private let directory: String
     private var log: WriteAheadLog<D>
-    private let commitFile: CommitFile<D>
+    private let commitFile: CommitIndexFile<D>
     /// The snapshot files. The snapshot thread saves the node's own snapshots through this store, concurrently with log
     /// writes.
     package let snapshots: SnapshotStore<D>
@@ -24,9 +24,9 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     package struct Recovered: Sendable {
         package var hardState = HardState()
-        package var snapshot: Snapshot?
+        package var snapshot: RaftSnapshot?
         /// The log entries that follow the snapshot.
-        package var entries: [Entry] = []
+        package var entries: [LogEntry] = []
         /// The persisted commit position, or nil if it is unknown.
         package var commit: LogPosition?
         package var peers = PeerRegistry()
@@ -53,7 +53,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     private init(
-        identity: NodeIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>, commitFile: CommitFile<D>
+        identity: NodeIdentity, disk: D, directory: String, log: consuming WriteAheadLog<D>, commitFile: CommitIndexFile<D>
     ) {
         self.commitFile = commitFile
         self.identity = identity
@@ -77,17 +77,17 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         } catch { throw .system(error) }
         guard identity.isComplete else {
             let log = try makeLog(directory, disk, identity, options)
-            let (commitFile, _) = try CommitFile.open(in: "\(directory)/\(logName)", disk)
+            let (commitFile, _) = try CommitIndexFile.open(in: "\(directory)/\(logName)", disk)
             try commitFile.save(.zero)
             recovered.commit = .zero
             identity.isComplete = true
             try save(identity, directory, disk)
             return NodeStorage(identity: identity, disk: disk, directory: directory, log: log, commitFile: commitFile)
         }
-        var replay = LogReplay()
+        var replay = WALReplay()
         let log = try WriteAheadLog.recover(
             "\(directory)/\(logName)", disk: disk, incarnation: identity.incarnation, options: options, into: &replay)
-        let (commitFile, commit) = try CommitFile.open(in: "\(directory)/\(logName)", disk)
+        let (commitFile, commit) = try CommitIndexFile.open(in: "\(directory)/\(logName)", disk)
         var storage = NodeStorage(
             identity: identity, disk: disk, directory: directory, log: log, commitFile: commitFile)
         recovered.commit = commit
@@ -113,8 +113,8 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
         try save(peers.encoded(), as: PeerRegistry.fileName)
     }
 
-    package mutating func save(_ memory: PeerMemory) throws(StorageError) {
-        try save(memory.encoded(), as: PeerMemory.fileName)
+    package mutating func save(_ memory: PeerStartRegistry) throws(StorageError) {
+        try save(memory.encoded(), as: PeerStartRegistry.fileName)
     }
 
     private mutating func save(_ bytes: [UInt8], as name: String) throws(StorageError) {
@@ -138,9 +138,9 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     /// Measures the remaining disk space, creating the spare file first if possible.
-    package mutating func room() -> DiskRoom {
+    package mutating func room() -> DiskSpace {
         disk.keepSpare(in: directory, makes: true)
-        return DiskRoom(log: log.room(), files: disk.freeBytes(in: directory) ?? .max)
+        return DiskSpace(log: log.room(), files: disk.freeBytes(in: directory) ?? .max)
     }
 
     /// Runs `body` unless an earlier operation has failed. The first error is stored and rethrown by all later calls.
@@ -155,7 +155,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
     }
 
     private mutating func write(_ tickets: [WriteTicket]) throws(StorageError) {
-        var records: [LogRecord] = []
+        var records: [WALRecord] = []
         for ticket in tickets {
             if let state = ticket.hardState { records.append(.hardState(state)) }
             if let snapshot = ticket.snapshot {
@@ -165,7 +165,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
                 try snapshots.save(snapshot)
                 records = [.reset(LogPosition(term: snapshot.term, index: snapshot.index))]
             }
-            records.append(contentsOf: ticket.entries.lazy.map(LogRecord.entry))
+            records.append(contentsOf: ticket.entries.lazy.map(WALRecord.entry))
         }
         try log.append(records)
         if let commit = tickets.last(where: { $0.commit != nil })?.commit { try commitFile.save(commit) }
@@ -181,7 +181,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     /// Returns the valid entries after `snapshot`. If a crash occurred between saving a leader's snapshot and resetting
     /// the log, the reset is written now.
-    private mutating func join(_ replay: LogReplay, to snapshot: Snapshot?) throws(StorageError) -> [Entry] {
+    private mutating func join(_ replay: WALReplay, to snapshot: RaftSnapshot?) throws(StorageError) -> [LogEntry] {
         switch replay.continuation(after: snapshot) {
         case .entries(let entries):
             return entries
@@ -201,7 +201,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
             return try newIdentity(directory, disk, owner)
         }
         let identity: NodeIdentity
-        do throws(DecodingFault) { identity = try NodeIdentity.decode(bytes) } catch {
+        do throws(BinaryDecodingError) { identity = try NodeIdentity.decode(bytes) } catch {
             let file = "\(directory)/\(NodeIdentity.fileName)"
             throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }
@@ -255,7 +255,7 @@ package struct NodeStorage<D: Disk>: ~Copyable, Sendable {
 
     private static func peers(_ directory: String, _ disk: D) throws(StorageError) -> PeerRegistry {
         guard let bytes = try contents(of: PeerRegistry.fileName, in: directory, disk) else { return PeerRegistry() }
-        do throws(DecodingFault) { return try PeerRegistry.decode(bytes) } catch {
+        do throws(BinaryDecodingError) { return try PeerRegistry.decode(bytes) } catch {
             let file = "\(directory)/\(PeerRegistry.fileName)"
             throw .damaged(file: file, offset: error.offset, problem: error.problem)
         }

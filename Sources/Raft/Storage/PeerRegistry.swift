@@ -16,7 +16,7 @@ package struct PeerRegistry: Equatable, Sendable {
         self.cluster = cluster
     }
 
-    package enum Verdict: Sendable {
+    package enum CheckResult: Sendable {
         case known
         /// This was the first contact with the peer. Its incarnation has been recorded, so the registry must be saved.
         case new
@@ -24,7 +24,7 @@ package struct PeerRegistry: Equatable, Sendable {
         case stranger(expected: UInt64)
     }
 
-    package mutating func meet(_ node: NodeID, incarnation: UInt64) -> Verdict {
+    package mutating func meet(_ node: NodeID, incarnation: UInt64) -> CheckResult {
         guard let expected = incarnations[node] else {
             incarnations[node] = incarnation
             return .new
@@ -34,17 +34,17 @@ package struct PeerRegistry: Equatable, Sendable {
 
     func encoded() -> [UInt8] {
         let nodes = incarnations.keys.sorted()
-        let first = cluster.map { SealedText.Line(key: Self.clusterKey, value: $0.description) }
-        return SealedText(
+        let first = cluster.map { ChecksummedTextFile.Line(key: Self.clusterKey, value: $0.description) }
+        return ChecksummedTextFile(
             title: Self.title,
             lines: [first].compactMap(\.self)
                 + nodes.map { .init(key: String($0.number), value: String(incarnations[$0]!, radix: 16)) }
         ).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> PeerRegistry {
+    static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> PeerRegistry {
         var registry = PeerRegistry()
-        for line in try SealedText.decode(bytes, title: title).lines {
+        for line in try ChecksummedTextFile.decode(bytes, title: title).lines {
             if line.key == clusterKey {
                 guard let cluster = ClusterIncarnation(line.value) else {
                     throw .unexpected(at: 0, expected: "an incarnation of the cluster in hexadecimal digits")

@@ -7,7 +7,7 @@ enum SnapshotFile {
     private static let magic: UInt64 = 0x3150_414E_5357_4721  // Stored as "!GWSNAP1".
     private static let version: UInt32 = 1
 
-    static func encode(_ snapshot: Snapshot, incarnation: UInt64) -> [UInt8] {
+    static func encode(_ snapshot: RaftSnapshot, incarnation: UInt64) -> [UInt8] {
         var writer = BinaryWriter(reserving: snapshot.state.count + 256)
         writer.write(magic)
         writer.write(version)
@@ -22,14 +22,14 @@ enum SnapshotFile {
         return writer.bytes
     }
 
-    static func decode(_ bytes: [UInt8], incarnation: UInt64) throws(DecodingFault) -> Snapshot {
+    static func decode(_ bytes: [UInt8], incarnation: UInt64) throws(BinaryDecodingError) -> RaftSnapshot {
         var reader = BinaryReader(bytes)
         guard try reader.read(UInt64.self) == magic else {
             throw .unexpected(at: 0, expected: "the magic number of a gwnode snapshot")
         }
         let version = try reader.read(UInt32.self)
         let owner = try reader.read(UInt64.self)
-        var snapshot = Snapshot(
+        var snapshot = RaftSnapshot(
             index: try reader.readLogIndex(), term: try reader.readTerm(), membership: try reader.readMembership(),
             state: [])
         let count = try reader.read(UInt64.self)

@@ -15,7 +15,7 @@ package struct SnapshotStore<D: Disk>: Sendable {
 
     /// Loads the newest snapshot, or returns nil if there is none. It never falls back to an older one, because the log
     /// between the two has been compacted.
-    package func load() throws(StorageError) -> Snapshot? {
+    package func load() throws(StorageError) -> RaftSnapshot? {
         let newest: LogIndex?
         do throws(SystemError) {
             let names = try disk.names(in: directory)
@@ -28,7 +28,7 @@ package struct SnapshotStore<D: Disk>: Sendable {
         let path = "\(directory)/\(SnapshotFile.name(newest))"
         let bytes: [UInt8]
         do throws(SystemError) { bytes = try disk.contents(of: path) } catch { throw .system(error) }
-        do throws(DecodingFault) {
+        do throws(BinaryDecodingError) {
             let snapshot = try SnapshotFile.decode(bytes, incarnation: incarnation)
             guard snapshot.index == newest else {
                 throw .unexpected(at: 20, expected: "index \(newest), as in the file name")
@@ -40,7 +40,7 @@ package struct SnapshotStore<D: Disk>: Sendable {
     }
 
     /// Writes the snapshot and returns once it is durable.
-    package func save(_ snapshot: Snapshot) throws(StorageError) {
+    package func save(_ snapshot: RaftSnapshot) throws(StorageError) {
         do throws(SystemError) {
             try disk.replace(
                 SnapshotFile.name(snapshot.index), in: directory,

@@ -67,19 +67,19 @@ package struct StartHistory: Equatable, Sendable {
             guard try disk.names(in: directory).contains(fileName) else { return StartHistory() }
             bytes = try disk.contents(of: "\(directory)/\(fileName)")
         } catch { throw .system(error) }
-        do throws(DecodingFault) { return try decode(bytes) } catch {
+        do throws(BinaryDecodingError) { return try decode(bytes) } catch {
             throw .damaged(
                 file: "\(directory)/\(fileName)", offset: error.offset, problem: error.problem)
         }
     }
 
     func encoded() -> [UInt8] {
-        let lines = marks.map { SealedText.Line(key: Self.markKey, value: String($0, radix: 16)) }
-        return SealedText(title: Self.title, lines: [.init(key: Self.countKey, value: String(count))] + lines).encoded()
+        let lines = marks.map { ChecksummedTextFile.Line(key: Self.markKey, value: String($0, radix: 16)) }
+        return ChecksummedTextFile(title: Self.title, lines: [.init(key: Self.countKey, value: String(count))] + lines).encoded()
     }
 
-    static func decode(_ bytes: [UInt8]) throws(DecodingFault) -> StartHistory {
-        let text = try SealedText.decode(bytes, title: title)
+    static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> StartHistory {
+        let text = try ChecksummedTextFile.decode(bytes, title: title)
         guard let count = UInt64(try text.value(countKey)) else {
             throw .unexpected(at: 0, expected: "the number of starts")
         }

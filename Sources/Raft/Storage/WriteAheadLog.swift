@@ -18,7 +18,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     private let directory: String
     private let incarnation: UInt64
     private let options: Options
-    private var segments: [LogRecovery.Segment]
+    private var segments: [WALRecovery.Segment]
     private var file: D.File
     private var end: Int
     private var capacity: Int
@@ -38,10 +38,10 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         let first = try NewSegment(
             number: 1, previousEnd: 0, firstSequence: 1, hardState: HardState(), incarnation: incarnation,
             batchBytes: options.segmentBytes, directory: directory, disk: disk)
-        try NewestSegment(number: 1).save(in: directory, disk)
+        try NewestSegmentMarker(number: 1).save(in: directory, disk)
         return WriteAheadLog(
             disk: disk, directory: directory, incarnation: incarnation, options: options,
-            segments: [LogRecovery.Segment(number: 1, reach: .zero)], file: first.file, end: first.end,
+            segments: [WALRecovery.Segment(number: 1, reach: .zero)], file: first.file, end: first.end,
             capacity: first.capacity, nextSequence: 2, hardState: HardState())
     }
 
@@ -49,24 +49,24 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     /// data that a process crash left unsynced and data that a failed sync left only in the page cache.
     package static func recover(
         _ directory: String, disk: D, incarnation: UInt64, options: Options = Options(),
-        into replayed: inout LogReplay
+        into replayed: inout WALReplay
     ) throws(StorageError) -> WriteAheadLog {
         let numbers: [UInt64]
         do throws(SystemError) {
             let names = try disk.names(in: directory)
-            try disk.removeTemporaries(in: directory, names: names.filter { $0 != CommitFile<D>.name })
-            numbers = names.compactMap(SegmentHeader.number(ofFile:)).sorted()
+            try disk.removeTemporaries(in: directory, names: names.filter { $0 != CommitIndexFile<D>.name })
+            numbers = names.compactMap(WALSegmentHeader.number(ofFile:)).sorted()
         } catch { throw .system(error) }
-        let newest = try NewestSegment.load(from: directory, disk)
+        let newest = try NewestSegmentMarker.load(from: directory, disk)
         guard let last = numbers.last, last >= newest.number else {
-            let file = "\(directory)/\(SegmentHeader.fileName(newest.number))"
+            let file = "\(directory)/\(WALSegmentHeader.fileName(newest.number))"
             throw .damaged(file: file, offset: 0, problem: "the newest segment of the write-ahead log is missing")
         }
-        var recovery = LogRecovery(directory: directory, incarnation: incarnation)
+        var recovery = WALRecovery(directory: directory, incarnation: incarnation)
         for number in numbers { try recovery.read(segment: number, from: disk) }
         let file: D.File
         do throws(SystemError) {
-            file = try disk.open("\(directory)/\(SegmentHeader.fileName(last))")
+            file = try disk.open("\(directory)/\(WALSegmentHeader.fileName(last))")
             // After a failed sync the kernel may mark unwritten pages as clean, so the only fix is to write the batch
             // again.
             try disk.write(Array(recovery.lastBatch.bytes), to: file, at: recovery.lastBatch.start)
@@ -78,7 +78,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
             segments: recovery.segments, file: file, end: recovery.end, capacity: recovery.capacity,
             nextSequence: recovery.nextSequence, hardState: recovery.replay.hardState)
         replayed = recovery.replay
-        if newest.number < last { try NewestSegment(number: last).save(in: directory, disk) }
+        if newest.number < last { try NewestSegmentMarker(number: last).save(in: directory, disk) }
         if recovery.isTorn {
             log.tornAt = recovery.end
             try log.roll(roomFor: 0)
@@ -87,7 +87,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     }
 
     /// Writes `records` and returns once they are durable.
-    package mutating func append(_ records: [LogRecord]) throws(StorageError) {
+    package mutating func append(_ records: [WALRecord]) throws(StorageError) {
         var rest = records[...]
         while !rest.isEmpty {
             let part = rest.prefix(Self.batchLength(of: rest))
@@ -101,7 +101,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     package mutating func compact(before index: LogIndex) throws(StorageError) {
         do throws(SystemError) {
             while segments.count > 1, segments[0].reach < index {
-                try disk.remove("\(directory)/\(SegmentHeader.fileName(segments[0].number))")
+                try disk.remove("\(directory)/\(WALSegmentHeader.fileName(segments[0].number))")
                 // Sync after each removal. A crash that preserved a later removal but lost an earlier one would leave a
                 // gap.
                 try disk.syncDirectory(directory)
@@ -115,7 +115,7 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     package mutating func room() -> Int {
         guard let free = disk.freeBytes(in: directory), free < Self.plenty else { return .max }
         if free > options.segmentBytes * 4 { return free / 2 }
-        let next = SegmentHeader.fileName(segments[segments.count - 1].number + 1)
+        let next = WALSegmentHeader.fileName(segments[segments.count - 1].number + 1)
         if disk.isPrepared("\(directory)/\(next)\(temporarySuffix)") {
             return max(capacity - end, options.segmentBytes)
         }
@@ -130,22 +130,22 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
     /// The disk space that is left for other files when a segment is preallocated.
     private static var slack: Int { 1 << 20 }
 
-    private var key: UInt32 { Batch.key(of: incarnation) }
+    private var key: UInt32 { WALBatch.key(of: incarnation) }
 
     /// Returns how many of the leading `records` fit into one batch, which is at least one.
-    private static func batchLength(of records: ArraySlice<LogRecord>) -> Int {
+    private static func batchLength(of records: ArraySlice<WALRecord>) -> Int {
         var bytes = 0
         var count = 0
         for record in records {
             bytes += record.sizeBound
-            if count > 0, bytes > Batch.payloadLimit { break }
+            if count > 0, bytes > WALBatch.payloadLimit { break }
             count += 1
         }
         return count
     }
 
-    private mutating func write(_ records: ArraySlice<LogRecord>) throws(StorageError) {
-        let batch = Batch.encode(records, sequence: nextSequence, key: key, at: end)
+    private mutating func write(_ records: ArraySlice<WALRecord>) throws(StorageError) {
+        let batch = WALBatch.encode(records, sequence: nextSequence, key: key, at: end)
         if end + batch.count > capacity {
             try roll(roomFor: batch.count)
             return try write(records)
@@ -170,8 +170,8 @@ package struct WriteAheadLog<D: Disk>: ~Copyable, Sendable {
         let segment = try NewSegment(
             number: number, previousEnd: UInt64(end), firstSequence: nextSequence, hardState: hardState,
             incarnation: incarnation, batchBytes: max(options.segmentBytes, bytes), directory: directory, disk: disk)
-        try NewestSegment(number: number).save(in: directory, disk)
-        segments.append(LogRecovery.Segment(number: number, reach: .zero))
+        try NewestSegmentMarker(number: number).save(in: directory, disk)
+        segments.append(WALRecovery.Segment(number: number, reach: .zero))
         file = segment.file
         end = segment.end
         capacity = segment.capacity
@@ -196,11 +196,11 @@ private struct NewSegment<D: Disk> {
 
     /// The fixed size of a segment's header plus its first batch.
     private static var startBytes: Int {
-        SegmentHeader.size + Batch.encode([.hardState(HardState())], sequence: 0, key: 0, at: 0).count
+        WALSegmentHeader.size + WALBatch.encode([.hardState(HardState())], sequence: 0, key: 0, at: 0).count
     }
 
     static func prepare(number: UInt64, batchBytes: Int, directory: String, disk: D) {
-        let path = "\(directory)/\(SegmentHeader.fileName(number))\(temporarySuffix)"
+        let path = "\(directory)/\(WALSegmentHeader.fileName(number))\(temporarySuffix)"
         disk.prepare(path, reserving: startBytes + batchBytes)
     }
 
@@ -208,12 +208,12 @@ private struct NewSegment<D: Disk> {
         number: UInt64, previousEnd: UInt64, firstSequence: UInt64, hardState: HardState, incarnation: UInt64,
         batchBytes: Int, directory: String, disk: D
     ) throws(StorageError) {
-        let header = SegmentHeader(
+        let header = WALSegmentHeader(
             number: number, incarnation: incarnation, previousEnd: previousEnd, firstSequence: firstSequence)
-        let first = Batch.encode(
-            [.hardState(hardState)], sequence: firstSequence, key: Batch.key(of: incarnation), at: SegmentHeader.size)
+        let first = WALBatch.encode(
+            [.hardState(hardState)], sequence: firstSequence, key: WALBatch.key(of: incarnation), at: WALSegmentHeader.size)
         let start = header.encoded() + first
-        let path = "\(directory)/\(SegmentHeader.fileName(number))"
+        let path = "\(directory)/\(WALSegmentHeader.fileName(number))"
         capacity = Self.startBytes + batchBytes
         end = start.count
         do throws(SystemError) {

@@ -3,7 +3,7 @@ import Posix
 // These extensions encode the grants in heartbeats and the borrower reports in heartbeat replies.
 
 extension BinaryWriter {
-    mutating func write(_ grant: Grant?) {
+    mutating func write(_ grant: LoanGrant?) {
         write(grant != nil)
         guard let grant else { return }
         write(grant.echo)
@@ -11,7 +11,7 @@ extension BinaryWriter {
         write(grant.isLong)
     }
 
-    mutating func write(_ statement: BorrowerStatement?) {
+    mutating func write(_ statement: BorrowerReport?) {
         write(statement != nil)
         guard let statement else { return }
         write(statement.stamp)
@@ -21,12 +21,12 @@ extension BinaryWriter {
         write(statement.pauses)
     }
 
-    private mutating func write(_ stamp: BorrowerStamp) {
+    private mutating func write(_ stamp: BorrowerTimestamp) {
         write(stamp.boot)
         write(stamp.sentAt.nanoseconds)
     }
 
-    private mutating func write(_ rights: [Right]) {
+    private mutating func write(_ rights: [LendableResource]) {
         write(UInt32(rights.count))
         for right in rights {
             write(right.high)
@@ -36,32 +36,32 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    mutating func readGrant() throws(DecodingFault) -> Grant? {
+    mutating func readGrant() throws(BinaryDecodingError) -> LoanGrant? {
         guard try readFlag("grant") else { return nil }
-        return Grant(echo: try readBorrowerStamp(), rights: try readRights(), isLong: try readFlag("long grant"))
+        return LoanGrant(echo: try readBorrowerStamp(), rights: try readRights(), isLong: try readFlag("long grant"))
     }
 
-    mutating func readStatement() throws(DecodingFault) -> BorrowerStatement? {
+    mutating func readStatement() throws(BinaryDecodingError) -> BorrowerReport? {
         guard try readFlag("borrower report") else { return nil }
-        return BorrowerStatement(
+        return BorrowerReport(
             stamp: try readBorrowerStamp(), isWilling: try readFlag("willingness"), returned: try readRights(),
-            settled: try read(upTo: CodingLimit.largestNumber, "a heartbeat round"),
+            settled: try read(upTo: RaftCodingLimits.largestNumber, "a heartbeat round"),
             pauses: try readFlag("pause"))
     }
 
-    private mutating func readBorrowerStamp() throws(DecodingFault) -> BorrowerStamp {
-        BorrowerStamp(
+    private mutating func readBorrowerStamp() throws(BinaryDecodingError) -> BorrowerTimestamp {
+        BorrowerTimestamp(
             boot: try read(UInt64.self),
-            sentAt: Instant(nanoseconds: try read(upTo: CodingLimit.largestNumber, "an instant")))
+            sentAt: Instant(nanoseconds: try read(upTo: RaftCodingLimits.largestNumber, "an instant")))
     }
 
-    private mutating func readRights() throws(DecodingFault) -> [Right] {
+    private mutating func readRights() throws(BinaryDecodingError) -> [LendableResource] {
         let count = Int(try read(UInt32.self))
-        guard count <= WireLimit.rights else {
-            throw .unexpected(at: offset - 4, expected: "at most \(WireLimit.rights) resources")
+        guard count <= RaftWireLimits.rights else {
+            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.rights) resources")
         }
-        var rights: [Right] = []
-        for _ in 0..<count { rights.append(Right(high: try read(UInt64.self), low: try read(UInt64.self))) }
+        var rights: [LendableResource] = []
+        for _ in 0..<count { rights.append(LendableResource(high: try read(UInt64.self), low: try read(UInt64.self))) }
         return rights
     }
 }

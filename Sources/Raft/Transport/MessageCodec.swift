@@ -3,7 +3,7 @@ import Posix
 /// The binary encoding of Raft messages. A decoded message is internally consistent: numbers are bounded, entries are
 /// contiguous, and a chunk lies within its snapshot.
 extension BinaryWriter {
-    package mutating func write(_ message: Message) {
+    package mutating func write(_ message: RaftMessage) {
         switch message {
         case .preVoteRequest(let request): write(kind: 1, request)
         case .preVoteReply(let reply): write(kind: 2, reply)
@@ -76,11 +76,11 @@ extension BinaryWriter {
         write(reply.granted)
         write(reply.contact.term != nil)
         write(reply.contact.term ?? .zero)
-        write(min(reply.contact.age.count, WireLimit.age))
+        write(min(reply.contact.age.count, RaftWireLimits.age))
         write(reply.contact.promised)
-        write(min(reply.contact.promisedFor.count, WireLimit.age))
+        write(min(reply.contact.promisedFor.count, RaftWireLimits.age))
         write(reply.contact.newest)
-        write(min(reply.contact.memory.count, WireLimit.age))
+        write(min(reply.contact.memory.count, RaftWireLimits.age))
     }
 
     private mutating func write(kind: UInt8, _ request: AppendRequest) {
@@ -158,7 +158,7 @@ extension BinaryWriter {
     }
 }
 
-enum WireLimit {
+enum RaftWireLimits {
     /// The maximum duration on the wire in nanoseconds, about 36 years. A sum of a few such values cannot overflow.
     static let age: UInt64 = 1 << 60
     static let entries = 1 << 16
@@ -167,7 +167,7 @@ enum WireLimit {
 }
 
 extension BinaryReader {
-    package mutating func readMessage() throws(DecodingFault) -> Message {
+    package mutating func readMessage() throws(BinaryDecodingError) -> RaftMessage {
         switch try read(UInt8.self) {
         case 1: return .preVoteRequest(try readVoteRequest())
         case 2: return .preVoteReply(try readVoteReply())
@@ -189,55 +189,55 @@ extension BinaryReader {
             return .snapshotReply(
                 SnapshotReply(
                     term: try readTerm(), last: try readLogPosition(),
-                    received: try read(upTo: WireLimit.snapshotBytes, "an offset in a snapshot")))
-        case 11: return .newerTerm(NewerTerm(term: try readTerm()))
+                    received: try read(upTo: RaftWireLimits.snapshotBytes, "an offset in a snapshot")))
+        case 11: return .newerTerm(NewerTermNotice(term: try readTerm()))
         case 12: return .leaseReleased(LeaseReleased(term: try readTerm()))
-        case 13: return .campaignNow(CampaignNow(term: try readTerm()))
+        case 13: return .campaignNow(TimeoutNow(term: try readTerm()))
         case 14:
             let id = try readProposalID()
-            let command = try readBytes("command", limit: CodingLimit.commandBytes)
+            let command = try readBytes("command", limit: RaftCodingLimits.commandBytes)
             return .proposal(ForwardedProposal(id: id, command: command))
         case 15: return .proposalRefused(ProposalRefused(id: try readProposalID(), reason: try readProposalFailure()))
         case 16: return .readRequest(ReadRequest(id: try readReadID()))
         case 17: return .readReply(try readReadReply())
-        case 18: return .leaseWish(LeaseWish(term: try readTerm(), sentAt: try readInstant()))
-        case 19: return .leaseGrant(LeaseGrant(term: try readTerm(), sentAt: try readInstant()))
+        case 18: return .leaseWish(LongLeaseRequest(term: try readTerm(), sentAt: try readInstant()))
+        case 19: return .leaseGrant(LongLeaseGrant(term: try readTerm(), sentAt: try readInstant()))
         case let kind: throw .unexpected(at: offset - 1, expected: "a message kind from 1 to 19, not \(kind)")
         }
     }
 
-    private mutating func readVoteRequest() throws(DecodingFault) -> VoteRequest {
+    private mutating func readVoteRequest() throws(BinaryDecodingError) -> VoteRequest {
         VoteRequest(
             term: try readTerm(), attempt: try read(UInt64.self), last: try readLogPosition(),
             releasedThrough: try readTerm())
     }
 
-    private mutating func readVoteReply() throws(DecodingFault) -> VoteReply {
+    private mutating func readVoteReply() throws(BinaryDecodingError) -> VoteReply {
         let term = try readTerm()
         let attempt = try read(UInt64.self)
         let granted = try readFlag("vote")
         let hasContact = try readFlag("contact")
         let contactTerm = try readTerm()
-        let age = Nanoseconds(try read(upTo: WireLimit.age, "an age in nanoseconds"))
+        let age = Nanoseconds(try read(upTo: RaftWireLimits.age, "an age in nanoseconds"))
         let promised = try readTerm()
-        let promisedFor = Nanoseconds(try read(upTo: WireLimit.age, "a time in nanoseconds"))
+        let promisedFor = Nanoseconds(try read(upTo: RaftWireLimits.age, "a time in nanoseconds"))
         return VoteReply(
             term: term, attempt: attempt, granted: granted,
-            contact: ContactAge(
+            contact: LeaderContactAge(
                 term: hasContact ? contactTerm : nil, age: age, promised: promised, promisedFor: promisedFor,
                 newest: try readTerm(),
-                memory: Nanoseconds(try read(upTo: WireLimit.age, "an age in nanoseconds"))))
+                memory: Nanoseconds(try read(upTo: RaftWireLimits.age, "an age in nanoseconds"))))
     }
 
-    private mutating func readAppendRequest() throws(DecodingFault) -> AppendRequest {
+    private mutating func readAppendRequest() throws(BinaryDecodingError) -> AppendRequest {
         let term = try readTerm()
         let previous = try readLogPosition()
         let commit = try readLogIndex()
         let count = Int(try read(UInt32.self))
-        guard count <= WireLimit.entries else {
-            throw .unexpected(at: offset - 4, expected: "at most \(WireLimit.entries) entries")
+        guard count <= RaftWireLimits.entries else {
+            throw .unexpected(at: offset - 4, expected: "at most \(RaftWireLimits.entries) entries")
         }
-        var entries: [Entry] = []
+        var entries: [LogEntry] = []
         var last = previous
         for _ in 0..<count {
             let start = offset
@@ -251,7 +251,7 @@ extension BinaryReader {
         return AppendRequest(term: term, previous: previous, entries: entries, commit: commit)
     }
 
-    private mutating func readAppendReply() throws(DecodingFault) -> AppendReply {
+    private mutating func readAppendReply() throws(BinaryDecodingError) -> AppendReply {
         let term = try readTerm()
         if try readFlag("conflict") {
             return AppendReply(
@@ -260,39 +260,39 @@ extension BinaryReader {
         return AppendReply(term: term, outcome: .matched(try readLogIndex()))
     }
 
-    private mutating func readSnapshotChunk() throws(DecodingFault) -> SnapshotChunk {
+    private mutating func readSnapshotChunk() throws(BinaryDecodingError) -> SnapshotChunk {
         let term = try readTerm()
         let last = try readLogPosition()
         let membership = try readMembership()
-        let total = try read(upTo: WireLimit.snapshotBytes, "a snapshot's length")
+        let total = try read(upTo: RaftWireLimits.snapshotBytes, "a snapshot's length")
         let start = try read(upTo: total, "an offset in the snapshot")
-        let bytes = try readBytes("chunk", limit: min(CodingLimit.commandBytes, Int(total - start)))
+        let bytes = try readBytes("chunk", limit: min(RaftCodingLimits.commandBytes, Int(total - start)))
         return SnapshotChunk(
             term: term, last: last, membership: membership, totalBytes: total, offset: start, bytes: bytes)
     }
 
-    private mutating func readReadReply() throws(DecodingFault) -> ReadReply {
+    private mutating func readReadReply() throws(BinaryDecodingError) -> ReadReply {
         let id = try readReadID()
         guard try readFlag("refusal") else { return ReadReply(id: id, outcome: .index(try readLogIndex())) }
         if try readFlag("overload") { return ReadReply(id: id, outcome: .refused(.overloaded)) }
         return ReadReply(id: id, outcome: .refused(.notLeader(leader: try readOptionalNodeID())))
     }
 
-    private mutating func readStamp() throws(DecodingFault) -> HeartbeatStamp {
+    private mutating func readStamp() throws(BinaryDecodingError) -> HeartbeatStamp {
         HeartbeatStamp(
-            round: try read(upTo: CodingLimit.largestNumber, "a heartbeat round"),
+            round: try read(upTo: RaftCodingLimits.largestNumber, "a heartbeat round"),
             sentAt: try readInstant())
     }
 
-    mutating func readInstant() throws(DecodingFault) -> Instant {
-        Instant(nanoseconds: try read(upTo: CodingLimit.largestNumber, "an instant"))
+    mutating func readInstant() throws(BinaryDecodingError) -> Instant {
+        Instant(nanoseconds: try read(upTo: RaftCodingLimits.largestNumber, "an instant"))
     }
 
-    private mutating func readReadID() throws(DecodingFault) -> ReadID {
+    private mutating func readReadID() throws(BinaryDecodingError) -> ReadID {
         ReadID(boot: try read(UInt64.self), sequence: try read(UInt64.self))
     }
 
-    private mutating func readProposalFailure() throws(DecodingFault) -> ProposalFailure {
+    private mutating func readProposalFailure() throws(BinaryDecodingError) -> ProposalFailure {
         switch try read(UInt8.self) {
         case 0: return .notLeader(leader: try readOptionalNodeID())
         case 1: return .overloaded

@@ -9,12 +9,12 @@ package struct TLSClientSettings: Hashable, Sendable {
     /// impersonation.
     package var isVerified: Bool
     /// The client certificate to present if the server requests one.
-    package var certificate: TLSServerSettings.KeyPair?
+    package var certificate: TLSServerSettings.CertificateFiles?
     package var minimumVersion: TLSServerSettings.MinimumVersion
 
     package init(
         authority: String? = nil, serverName: String? = nil, isVerified: Bool = true,
-        certificate: TLSServerSettings.KeyPair? = nil, minimumVersion: TLSServerSettings.MinimumVersion = .tls12
+        certificate: TLSServerSettings.CertificateFiles? = nil, minimumVersion: TLSServerSettings.MinimumVersion = .tls12
     ) {
         self.authority = authority
         self.serverName = serverName

@@ -3,31 +3,31 @@ import COpenSSL
 /// An immutable snapshot of a listener's certificate chain and private key.
 package final class ServerCertificate: @unchecked Sendable {
     /// The files that the certificate was loaded from, or nil if the cluster obtained it through ACME.
-    package let files: TLSServerSettings.KeyPair?
-    package let end: CertificateEnd
-    let credentials: Credentials
+    package let files: TLSServerSettings.CertificateFiles?
+    package let end: CertificateExpiry
+    let credentials: CertifiedKey
     package let names: [String]
 
-    package convenience init(_ files: TLSServerSettings.KeyPair) throws(TLSFailure) {
-        let credentials = try Credentials(files)
-        do throws(TLSFailure) { try self.init(credentials, files, name: files.certificate) } catch {
-            throw TLSFailure("\(files.certificate), \(files.key): \(error)")
+    package convenience init(_ files: TLSServerSettings.CertificateFiles) throws(TLSError) {
+        let credentials = try CertifiedKey(files)
+        do throws(TLSError) { try self.init(credentials, files, name: files.certificate) } catch {
+            throw TLSError("\(files.certificate), \(files.key): \(error)")
         }
     }
 
     /// Creates a server certificate from memory. `chain` is in PEM and starts with the leaf. `name` replaces the file
     /// name in messages.
-    package convenience init(chain: [UInt8], key: PrivateKey, name: String) throws(TLSFailure) {
-        try self.init(Credentials(chain: try Certificate.readAll(chain), key: key), nil, name: name)
+    package convenience init(chain: [UInt8], key: PrivateKey, name: String) throws(TLSError) {
+        try self.init(CertifiedKey(chain: try Certificate.readAll(chain), key: key), nil, name: name)
     }
 
     private init(
-        _ credentials: Credentials, _ files: TLSServerSettings.KeyPair?, name: String
-    ) throws(TLSFailure) {
+        _ credentials: CertifiedKey, _ files: TLSServerSettings.CertificateFiles?, name: String
+    ) throws(TLSError) {
         self.files = files
         self.credentials = credentials
         names = credentials.chain[0].serverNames
-        end = CertificateEnd(file: name, seconds: credentials.chain[0].expirySeconds)
+        end = CertificateExpiry(file: name, seconds: credentials.chain[0].expirySeconds)
         guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
         defer { SSL_CTX_free(context) }
         try credentials.install(in: context)

@@ -21,7 +21,7 @@ package struct TLSServerSettings: Equatable, Sendable {
         case modern
     }
 
-    package enum UnknownName: String, CaseIterable, Sendable {
+    package enum UnknownNamePolicy: String, CaseIterable, Sendable {
         /// Presents the first certificate if none matches the client's SNI name.
         case firstCertificate = "default"
         /// Aborts the handshake with an unrecognized_name alert if no certificate matches or the client sends no SNI.
@@ -29,7 +29,7 @@ package struct TLSServerSettings: Equatable, Sendable {
     }
 
     /// The paths of a PEM certificate chain and its private key.
-    package struct KeyPair: Hashable, Sendable {
+    package struct CertificateFiles: Hashable, Sendable {
         package var certificate: String
         package var key: String
 
@@ -56,17 +56,17 @@ package struct TLSServerSettings: Equatable, Sendable {
     }
 
     /// The listener's certificates, of which there is at least one.
-    package var certificates: [KeyPair]
+    package var certificates: [CertificateFiles]
     package var minimumVersion: MinimumVersion
     package var profile: Profile
-    package var unknownName: UnknownName
+    package var unknownName: UnknownNamePolicy
     package var clientCertificates: ClientCertificates?
     package var givesTickets: Bool
     package var speaksHTTP2: Bool
 
     package init(
-        certificates: [KeyPair], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,
-        unknownName: UnknownName = .firstCertificate, clientCertificates: ClientCertificates? = nil,
+        certificates: [CertificateFiles], minimumVersion: MinimumVersion = .tls12, profile: Profile = .intermediate,
+        unknownName: UnknownNamePolicy = .firstCertificate, clientCertificates: ClientCertificates? = nil,
         givesTickets: Bool = true, speaksHTTP2: Bool = true
     ) {
         self.certificates = certificates

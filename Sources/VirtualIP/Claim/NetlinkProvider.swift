@@ -6,13 +6,13 @@ import Posix
 /// advertisement announces them, and the kernel gate fences them if nftables is available.
 package final class NetlinkProvider: VirtualIPProvider {
     private let name: String
-    private var link: InterfaceAttachment
+    private var link: InterfaceResources
     private let onChange: @Sendable () -> Void
     private var netlink: NetlinkSocket
     /// The nftables gate, or nil if the kernel does not support or permit one.
     private var gate: KernelGate?
-    private let ownFence: Fence
-    private let claim: InterfaceClaim?
+    private let ownFence: AddressFence
+    private let claim: InterfaceLock?
     private var wanted: Set<IPAddress> = []
     /// The configured virtual addresses that are in fact the machine's own, due to a configuration mistake. They are
     /// never gated, added or removed.
@@ -38,7 +38,7 @@ package final class NetlinkProvider: VirtualIPProvider {
     ///   - claim: The lock on the interface, which is held for the provider's lifetime.
     ///   - onChange: Called on another thread when the link or its addresses change. Run a turn then.
     package init(
-        interface name: String, ownFence: Fence, claim: InterfaceClaim? = nil,
+        interface name: String, ownFence: AddressFence, claim: InterfaceLock? = nil,
         onChange: @escaping @Sendable () -> Void
     ) throws(VirtualIPError) {
         let index = if_nametoindex(name)
@@ -57,12 +57,12 @@ package final class NetlinkProvider: VirtualIPProvider {
         }
         netlink = try Self.explaining(name) { () throws(SystemError) in try NetlinkSocket() }
         link = try Self.explaining(name) { () throws(SystemError) in
-            try InterfaceAttachment(
+            try InterfaceResources(
                 index, name: name, try Self.privilegedSocket(interface: index), onChange: onChange)
         }
         seenRemovals = link.monitor.removals
         seenArrivals = link.monitor.arrivals
-        for warning in KernelSettings.warnings(interface: name) { Log.warning("vip: \(warning)") }
+        for warning in SysctlCheck.warnings(interface: name) { Log.warning("vip: \(warning)") }
     }
 
     deinit {
@@ -77,7 +77,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         Set(try netlink.addresses().filter { $0.interface == link.interface }.map(\.address))
     }
 
-    package var fence: Fence { gate == nil ? ownFence : .kernel }
+    package var fence: AddressFence { gate == nil ? ownFence : .kernel }
 
     package var hasCarrier: Bool { link.monitor.hasCarrier }
 
@@ -93,7 +93,7 @@ package final class NetlinkProvider: VirtualIPProvider {
     private func follow(_ interface: UInt32) {
         nextFollowing = .now() + Self.followingPause
         do throws(SystemError) {
-            let next = try InterfaceAttachment(
+            let next = try InterfaceResources(
                 interface, name: name, try Self.privilegedSocket(interface: interface), onChange: onChange)
             link.abandon()
             link = next
@@ -177,7 +177,7 @@ package final class NetlinkProvider: VirtualIPProvider {
         return earliness + Self.lastExchange
     }
 
-    package func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) throws(VirtualIPError) {
+    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError) {
         guard gate != nil else { return }
         try Self.explaining(name) { () throws(SystemError) in
             switch hold {
@@ -195,13 +195,13 @@ package final class NetlinkProvider: VirtualIPProvider {
     /// Starts buffering packets for `addresses` until their next holder has restored the open connections.
     ///
     /// - Returns: The relay, which must be notified once the connections are restored.
-    package func keepArrivals(for addresses: [IPAddress]) -> ArrivalRelay {
+    package func keepArrivals(for addresses: [IPAddress]) -> PacketRelay {
         link.relay.begin(Set(addresses), .everything, awaitsConnections: true)
         return link.relay
     }
 
     private func holdConnections(
-        _ addresses: [IPAddress], _ scope: HeldArrivals.Scope
+        _ addresses: [IPAddress], _ scope: PacketRelayBuffer.Scope
     ) throws(SystemError) {
         if !addresses.isEmpty { link.relay.begin(Set(addresses), scope) }
         try gate?.hold(Set(addresses))

@@ -2,11 +2,11 @@ import Posix
 import Raft
 
 /// Executes the decisions of `VirtualIPClaimState` synchronously in the calling process, through a `VirtualIPProvider`.
-package final class VirtualIPManager: AddressKeeper {
+package final class VirtualIPManager: AddressController {
     package static let removalRetry = Nanoseconds.milliseconds(10)
 
     private let provider: any VirtualIPProvider
-    private var claim = VirtualIPClaim()
+    private var claim = VirtualIPClaimState()
     private var wanted: [IPAddress] = []
     private var extendedUntil = Instant.zero
     /// The time since which the gate has been closed because a lease extension reached the kernel too late.
@@ -17,11 +17,11 @@ package final class VirtualIPManager: AddressKeeper {
     /// Whether new connections are blocked because the lease is about to expire.
     private var isClosing = false
     /// The reason for each address that this machine should hold but does not.
-    private var refusals: [IPAddress: AddressTrouble] = [:]
-    package private(set) var troubles: [AddressTrouble] = []
-    private let noteTroubles: ([AddressTrouble]) -> Void
+    private var refusals: [IPAddress: AddressProblem] = [:]
+    package private(set) var troubles: [AddressProblem] = []
+    private let noteTroubles: ([AddressProblem]) -> Void
 
-    package init(provider: any VirtualIPProvider, noteTroubles: @escaping ([AddressTrouble]) -> Void = { _ in }) {
+    package init(provider: any VirtualIPProvider, noteTroubles: @escaping ([AddressProblem]) -> Void = { _ in }) {
         self.provider = provider
         self.noteTroubles = noteTroubles
     }
@@ -37,7 +37,7 @@ package final class VirtualIPManager: AddressKeeper {
     }
 
     package var held: [IPAddress] { claim.held }
-    package var fence: Fence { provider.fence }
+    package var fence: AddressFence { provider.fence }
     package var canHold: Bool { provider.canHold }
     package var isClear: Bool { claim.held.isEmpty && stuck.isEmpty }
     package var occupied: Set<IPAddress> { stuck.union(claim.held) }
@@ -51,9 +51,9 @@ package final class VirtualIPManager: AddressKeeper {
         for address in unknown { remove(address) }
     }
 
-    package private(set) var onHold = ArrivalHold.nothing
+    package private(set) var onHold = IngressBlock.nothing
 
-    package func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) {
+    package func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) {
         onHold = hold
         switch hold {
         case .nothing, .newConnections: shut = []
@@ -65,7 +65,7 @@ package final class VirtualIPManager: AddressKeeper {
         carryOut(hold, for: claim.held.filter(addresses.contains))
     }
 
-    private func carryOut(_ hold: ArrivalHold, for addresses: [IPAddress]) {
+    private func carryOut(_ hold: IngressBlock, for addresses: [IPAddress]) {
         do throws(VirtualIPError) { try provider.hold(hold, for: addresses) } catch {
             Log.warning("vip: cannot block new connections: \(error)")
         }
@@ -75,7 +75,7 @@ package final class VirtualIPManager: AddressKeeper {
     /// holder, which may be this node again.
     ///
     /// - Returns: The time at which blocking should start, or `distantFuture` if nothing is to be scheduled.
-    private func close(_ conditions: VirtualIPClaim.Conditions) -> Instant {
+    private func close(_ conditions: VirtualIPClaimState.Conditions) -> Instant {
         guard !claim.held.isEmpty, let end = conditions.lease?.validUntil, let closingTime = provider.closingTime else {
             return .distantFuture
         }
@@ -90,10 +90,10 @@ package final class VirtualIPManager: AddressKeeper {
 
     package func turn(
         now: Instant, lease: Lease?, share: AddressShare = .all, isShuttingDown: Bool = false
-    ) -> AddressTurn {
+    ) -> AddressTurnResult {
         let before = claim.held
         provider.look()
-        let conditions = VirtualIPClaim.Conditions(
+        let conditions = VirtualIPClaimState.Conditions(
             now: now, lease: lease.map(fenced), wanted: share.wanted(of: wanted), tenure: share.tenure,
             hasCarrier: provider.hasCarrier,
             isShuttingDown: isShuttingDown)
@@ -102,7 +102,7 @@ package final class VirtualIPManager: AddressKeeper {
         for address in claim.held.isEmpty ? [] : provider.lost(of: claim.held) where claim.held.contains(address) {
             resignation =
                 refuse(
-                    AddressTrouble(address, .takenAway, "another program removed it"), because: .addressTakenAway,
+                    AddressProblem(address, .takenAway, "another program removed it"), because: .addressTakenAway,
                     conditions)
                 ?? resignation
         }
@@ -110,7 +110,7 @@ package final class VirtualIPManager: AddressKeeper {
         judge(conditions)
         let closing = close(conditions)
         let retry = stuck.isEmpty ? Instant.distantFuture : now + Self.removalRetry
-        return AddressTurn(
+        return AddressTurnResult(
             nextDeadline: min(claim.nextDeadline, retry, closing), resignation: resignation,
             hasChanged: claim.held != before)
     }
@@ -121,8 +121,8 @@ package final class VirtualIPManager: AddressKeeper {
     }
 
     private func refuse(
-        _ trouble: AddressTrouble, because reason: VirtualIPClaim.Reason, _ conditions: VirtualIPClaim.Conditions
-    ) -> VirtualIPClaim.Reason? {
+        _ trouble: AddressProblem, because reason: VirtualIPClaimState.Reason, _ conditions: VirtualIPClaimState.Conditions
+    ) -> VirtualIPClaimState.Reason? {
         let address = trouble.address
         if refusals.updateValue(trouble, forKey: address) != trouble {
             Log.error(
@@ -132,7 +132,7 @@ package final class VirtualIPManager: AddressKeeper {
         return carryOut(claim.refuse(address, because: reason, conditions), conditions)
     }
 
-    private func judge(_ conditions: VirtualIPClaim.Conditions) {
+    private func judge(_ conditions: VirtualIPClaimState.Conditions) {
         if !refusals.isEmpty {
             let isToHold = conditions.lease != nil
             refusals = refusals.filter { isToHold && wanted.contains($0.key) && !claim.held.contains($0.key) }
@@ -142,7 +142,7 @@ package final class VirtualIPManager: AddressKeeper {
         let found =
             wanted.compactMap { address in refusals[address] }
             + claim.held.compactMap { address in
-                others[address].map { AddressTrouble.heldElsewhere(address, by: $0) }
+                others[address].map { AddressProblem.heldElsewhere(address, by: $0) }
             }
         guard found != troubles else { return }
         for trouble in found where trouble.kind == .heldElsewhere && !troubles.contains(trouble) {
@@ -160,7 +160,7 @@ package final class VirtualIPManager: AddressKeeper {
         return lease
     }
 
-    private func extend(_ conditions: VirtualIPClaim.Conditions) -> VirtualIPClaim.Reason? {
+    private func extend(_ conditions: VirtualIPClaimState.Conditions) -> VirtualIPClaimState.Reason? {
         let open = claim.held.filter { !shut.contains($0) }
         guard !open.isEmpty, let end = conditions.lease?.validUntil, end != extendedUntil else { return nil }
         do throws(VirtualIPError) {
@@ -189,15 +189,15 @@ package final class VirtualIPManager: AddressKeeper {
 
     /// Executes the actions and returns the reason for resigning, if one of them calls for that.
     private func carryOut(
-        _ actions: [VirtualIPClaim.Action], _ conditions: VirtualIPClaim.Conditions
-    ) -> VirtualIPClaim.Reason? {
-        var resignation: VirtualIPClaim.Reason?
+        _ actions: [VirtualIPClaimState.Action], _ conditions: VirtualIPClaimState.Conditions
+    ) -> VirtualIPClaimState.Reason? {
+        var resignation: VirtualIPClaimState.Reason?
         for action in actions {
             switch action {
             case .claim(let address):
                 if let error = take(address, conditions) {
                     let own = refuse(
-                        AddressTrouble(address, .refused, "\(error)"), because: .claimFailed, conditions)
+                        AddressProblem(address, .refused, "\(error)"), because: .claimFailed, conditions)
                     resignation = own ?? resignation
                 }
             case .announce(let address):
@@ -218,7 +218,7 @@ package final class VirtualIPManager: AddressKeeper {
         return resignation
     }
 
-    private func take(_ address: IPAddress, _ conditions: VirtualIPClaim.Conditions) -> VirtualIPError? {
+    private func take(_ address: IPAddress, _ conditions: VirtualIPClaimState.Conditions) -> VirtualIPError? {
         shut.remove(address)
         do throws(VirtualIPError) {
             try provider.claim(address, until: conditions.lease?.validUntil ?? conditions.now)
@@ -248,7 +248,7 @@ package final class VirtualIPManager: AddressKeeper {
     }
 }
 
-extension VirtualIPClaim.Reason {
+extension VirtualIPClaimState.Reason {
     func logResignation() {
         Log.warning("vip: resigning as leader, \(self)", [.event("leadership-resigned"), .reason("\(self)")])
     }

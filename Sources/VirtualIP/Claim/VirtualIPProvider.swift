@@ -4,7 +4,7 @@ import Posix
 /// fraction of a millisecond.
 package protocol VirtualIPProvider: AnyObject {
     /// The mechanism that stops this machine from serving an address after its lease has expired.
-    var fence: Fence { get }
+    var fence: AddressFence { get }
     var canHold: Bool { get }
     /// Picks up changes to the machine's network state. Call it at the start of each turn.
     func look()
@@ -28,7 +28,7 @@ package protocol VirtualIPProvider: AnyObject {
     var closingTime: Nanoseconds? { get }
     /// Blocks inbound traffic to `addresses` and replaces any earlier block, so that other held addresses accept new
     /// connections again.
-    func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) throws(VirtualIPError)
+    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) throws(VirtualIPError)
     /// Stops serving `address`. It is not an error if the address is already gone.
     func release(_ address: IPAddress) throws(VirtualIPError)
     /// Returns the addresses in `held` that another program has removed since the last call, or that could not be
@@ -47,7 +47,7 @@ extension VirtualIPProvider {
 }
 
 /// The inbound traffic that is blocked for virtual addresses before they move to another node.
-package enum ArrivalHold: UInt8, Hashable, Sendable {
+package enum IngressBlock: UInt8, Hashable, Sendable {
     case nothing = 0
     /// SYNs are held for at most a second and then relayed to the next holder. Established connections are not
     /// affected.
@@ -58,7 +58,7 @@ package enum ArrivalHold: UInt8, Hashable, Sendable {
 
 /// The mechanism that stops a node from serving a virtual address after its lease expires. The cases go from strongest
 /// to weakest.
-package enum Fence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
+package enum AddressFence: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
     /// The kernel drops packets for the address, even if none of the node's processes is running.
     case kernel = 1
     /// The guard, a small separate process that outlives the gateway, removes the address.
@@ -98,16 +98,16 @@ package struct VirtualIPError: Error, Sendable, CustomStringConvertible {
 
 /// The provider for a node that never holds a virtual address, because it is a witness or an external load balancer
 /// distributes the traffic.
-package final class NoProvider: VirtualIPProvider {
+package final class NullAddressProvider: VirtualIPProvider {
     package init() {}
     package var canHold: Bool { false }
-    package var fence: Fence { .lease }
+    package var fence: AddressFence { .lease }
     package var hasCarrier: Bool { true }
     package func configure(addresses: [IPAddress], ports: [UInt16]) {}
     package func claim(_ address: IPAddress, until end: Instant) {}
     package func extend(_ held: [IPAddress], until end: Instant) -> Bool { true }
     package func announce(_ address: IPAddress) {}
-    package func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) {}
+    package func hold(_ hold: IngressBlock, for addresses: [IPAddress]) {}
     package func release(_ address: IPAddress) {}
     package func lost(of held: [IPAddress]) -> [IPAddress] { [] }
 }

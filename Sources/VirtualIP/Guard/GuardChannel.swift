@@ -27,15 +27,15 @@ package final class GuardChannel: Sendable {
         } == bytes.count
     }
 
-    package enum Arrival {
+    package enum ReceiveResult {
         /// A datagram and the descriptors that were passed with it, which the receiver now owns.
         case datagram([UInt8], [Int32])
         case nothing
         case end
     }
 
-    package func receive() -> Arrival {
-        withUnsafeTemporaryAllocation(byteCount: GuardOrder.Limit.bytes, alignment: 8) { buffer in
+    package func receive() -> ReceiveResult {
+        withUnsafeTemporaryAllocation(byteCount: GuardCommand.Limit.bytes, alignment: 8) { buffer in
             var passed = [Int32](repeating: -1, count: Int(CLINUX_PASSED))
             var passedCount = 0
             let count = retryingOnInterrupt {

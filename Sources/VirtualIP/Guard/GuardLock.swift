@@ -3,33 +3,33 @@ import Posix
 
 /// Ensures that only one guard manages an interface at a time, because two would undo each other's changes.
 package struct GuardLock: ~Copyable {
-    private let name: ExclusiveName
+    private let name: AbstractSocketLock
 
     /// Acquires the lock, waiting for the guard of a gateway that has just exited. If that guard does not exit (for
     /// example, it is stopped) and `gateway` owns the interface, the guard serves no gateway and is killed.
     package init(
-        interface: String, gateway: pid_t, patience: Nanoseconds = ExclusiveName.patience
+        interface: String, gateway: pid_t, patience: Nanoseconds = AbstractSocketLock.patience
     ) throws(VirtualIPError) {
         let key = "gwnode-guard-\(interface)"
-        if let name = ExclusiveName(key, patience: patience) {
+        if let name = AbstractSocketLock(key, patience: patience) {
             self.name = name
             return
         }
-        let owner = ExclusiveName.owner(of: key)
-        guard let owner, owner.pid > 0, InterfaceClaim.owner(of: interface) == gateway,
+        let owner = AbstractSocketLock.owner(of: key)
+        guard let owner, owner.pid > 0, InterfaceLock.owner(of: interface) == gateway,
             // The pidfd pins the process, so PID reuse cannot redirect the signal.
             let process = ProcessHandle(pid: owner.pid), owner.isGuard(of: interface),
-            ExclusiveName.owner(of: key) == owner
+            AbstractSocketLock.owner(of: key) == owner
         else { throw Self.refusal(of: interface, owner) }
         Log.warning("guard: killing the previous guard, pid \(owner.pid), which lost its gateway but did not exit")
         process.signal(SIGKILL)
-        guard let name = ExclusiveName(key, patience: ExclusiveName.patience) else {
-            throw Self.refusal(of: interface, ExclusiveName.owner(of: key))
+        guard let name = AbstractSocketLock(key, patience: AbstractSocketLock.patience) else {
+            throw Self.refusal(of: interface, AbstractSocketLock.owner(of: key))
         }
         self.name = name
     }
 
-    private static func refusal(of interface: String, _ owner: NameOwner?) -> VirtualIPError {
+    private static func refusal(of interface: String, _ owner: LockOwner?) -> VirtualIPError {
         VirtualIPError(
             "another guard, process \(owner?.pid ?? 0), manages the virtual addresses on \(interface)",
             cure: "stop its gateway first")

@@ -3,7 +3,7 @@ import Raft
 
 /// A numbered message from the gateway to its guard. Each one fits in a datagram and contains everything that has
 /// changed.
-package struct GuardOrder: Equatable, Sendable {
+package struct GuardCommand: Equatable, Sendable {
     /// The version of the protocol between gateway and guard. Increment it with every change to commands or reports,
     /// because a guard outlives its gateway across an upgrade.
     package static let version: UInt8 = 3
@@ -14,17 +14,17 @@ package struct GuardOrder: Equatable, Sendable {
     package var isShuttingDown: Bool
     package var share: AddressShare
     /// The inbound traffic to block ahead of a planned move.
-    package var onHold: ArrivalHold
+    package var onHold: IngressBlock
     package var heldBack: [IPAddress]
     /// The configured virtual addresses, or nil if they have not changed.
     package var addresses: [IPAddress]?
     /// The nodes to notify of a release, or nil if they have not changed.
-    package var witnesses: Witnesses?
+    package var witnesses: NoticePeers?
 
     package init(
         sequence: UInt64, lease: Lease?, share: AddressShare = .all, isShuttingDown: Bool,
-        onHold: ArrivalHold = .nothing, heldBack: [IPAddress] = [],
-        addresses: [IPAddress]? = nil, witnesses: Witnesses? = nil
+        onHold: IngressBlock = .nothing, heldBack: [IPAddress] = [],
+        addresses: [IPAddress]? = nil, witnesses: NoticePeers? = nil
     ) {
         self.sequence = sequence
         self.lease = lease
@@ -66,7 +66,7 @@ package struct GuardOrder: Equatable, Sendable {
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         sequence = try reader.read()
         isShuttingDown = try reader.read(UInt8.self) == 1
@@ -80,24 +80,24 @@ package struct GuardOrder: Equatable, Sendable {
         if try reader.read(UInt8.self) == 1 { addresses = try reader.readAddresses("addresses") }
         if try reader.read(UInt8.self) == 1 {
             let node = NodeID(try reader.read())
-            let key = NoticeKey(first: try reader.read(), second: try reader.read())
-            let peers = try reader.readList("notice peers", limit: Limit.witnesses) { reader throws(DecodingFault) in
+            let key = NoticeSigningKey(first: try reader.read(), second: try reader.read())
+            let peers = try reader.readList("notice peers", limit: Limit.witnesses) { reader throws(BinaryDecodingError) in
                 SocketAddress(ip: try reader.readAddress(), port: try reader.read())
             }
-            witnesses = Witnesses(node: node, key: key, peers: peers)
+            witnesses = NoticePeers(node: node, key: key, peers: peers)
         }
         try reader.finish()
     }
 }
 
 /// The nodes to which a guard sends release notices, with the sender's ID and signing key.
-package struct Witnesses: Equatable, Sendable {
+package struct NoticePeers: Equatable, Sendable {
     /// The ID of the node that sends the notices.
     package var node: NodeID
-    package var key: NoticeKey
+    package var key: NoticeSigningKey
     package var peers: [SocketAddress]
 
-    package init(node: NodeID, key: NoticeKey, peers: [SocketAddress]) {
+    package init(node: NodeID, key: NoticeSigningKey, peers: [SocketAddress]) {
         self.node = node
         self.key = key
         self.peers = peers
@@ -112,23 +112,23 @@ package enum GuardReport: Equatable, Sendable {
     /// The guard cannot run on this machine and exits.
     case refused(what: String, cure: String)
     /// The current address problems, sent whenever they change. Older gateways ignore this report.
-    case troubles([AddressTrouble])
+    case troubles([AddressProblem])
 
     package struct State: Equatable, Sendable {
         /// The sequence number of the last command that the guard executed.
         package var sequence: UInt64
-        package var fence: Fence
+        package var fence: AddressFence
         package var held: [IPAddress]
         /// The expiry of the latest lease that the guard has received.
         package var holdsUntil: Instant
         package var stuck: [IPAddress]
-        package var onHold: ArrivalHold
+        package var onHold: IngressBlock
         /// The reason why the gateway should give up leadership, or nil if it should not.
-        package var resignation: VirtualIPClaim.Reason?
+        package var resignation: VirtualIPClaimState.Reason?
 
         package init(
-            sequence: UInt64, fence: Fence, held: [IPAddress], holdsUntil: Instant, stuck: [IPAddress] = [],
-            onHold: ArrivalHold = .nothing, resignation: VirtualIPClaim.Reason? = nil
+            sequence: UInt64, fence: AddressFence, held: [IPAddress], holdsUntil: Instant, stuck: [IPAddress] = [],
+            onHold: IngressBlock = .nothing, resignation: VirtualIPClaimState.Reason? = nil
         ) {
             self.sequence = sequence
             self.fence = fence
@@ -167,25 +167,25 @@ package enum GuardReport: Equatable, Sendable {
             writer.write(String(decoding: cure.utf8.prefix(Self.textLimit), as: UTF8.self))
         case .troubles(let troubles):
             writer.write(UInt8(4))
-            writer.write(list: Array(troubles.prefix(AddressTrouble.Limit.count)))
+            writer.write(list: Array(troubles.prefix(AddressProblem.Limit.count)))
         }
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         let kind = try reader.read(UInt8.self)
         switch kind {
         case 1:
             let sequence = try reader.read(UInt64.self)
-            guard let fence = Fence(rawValue: try reader.read()) else {
+            guard let fence = AddressFence(rawValue: try reader.read()) else {
                 throw .invalid(what: "fence", offset: reader.offset)
             }
             let held = try reader.readAddresses("held")
             let holdsUntil = Instant(nanoseconds: try reader.read())
             let stuck = try reader.readAddresses("stuck")
             let onHold = try reader.readHold()
-            let resignation = VirtualIPClaim.Reason(rawValue: try reader.read())
+            let resignation = VirtualIPClaimState.Reason(rawValue: try reader.read())
             self = .state(
                 State(
                     sequence: sequence, fence: fence, held: held, holdsUntil: holdsUntil, stuck: stuck,
@@ -201,7 +201,7 @@ package enum GuardReport: Equatable, Sendable {
                 version: try reader.readText("version", limit: GuardIdentity.versionBytes))
         case 4:
             self = .troubles(
-                try reader.readList(of: AddressTrouble.self, "problems", limit: AddressTrouble.Limit.count))
+                try reader.readList(of: AddressProblem.self, "problems", limit: AddressProblem.Limit.count))
         default:
             throw .unknownVersion(kind)
         }
@@ -230,12 +230,12 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readHold() throws(DecodingFault) -> ArrivalHold {
-        guard let hold = ArrivalHold(rawValue: try read()) else { throw .invalid(what: "ingress block", offset: offset - 1) }
+    fileprivate mutating func readHold() throws(BinaryDecodingError) -> IngressBlock {
+        guard let hold = IngressBlock(rawValue: try read()) else { throw .invalid(what: "ingress block", offset: offset - 1) }
         return hold
     }
 
-    fileprivate mutating func readShare() throws(DecodingFault) -> AddressShare {
+    fileprivate mutating func readShare() throws(BinaryDecodingError) -> AddressShare {
         switch try read(UInt8.self) {
         case 0: return .all
         case 1: return .own(try readAddresses("leader addresses"))
@@ -246,13 +246,13 @@ extension BinaryReader {
 
     /// Reads a list of addresses. The limit is twice the configured maximum, because old addresses may still be on the
     /// machine while new ones are configured.
-    mutating func readAddresses(_ what: String) throws(DecodingFault) -> [IPAddress] {
-        try readList(what, limit: 2 * VirtualIPClaim.addressLimit) {
-            reader throws(DecodingFault) in try reader.readAddress()
+    mutating func readAddresses(_ what: String) throws(BinaryDecodingError) -> [IPAddress] {
+        try readList(what, limit: 2 * VirtualIPClaimState.addressLimit) {
+            reader throws(BinaryDecodingError) in try reader.readAddress()
         }
     }
 
-    fileprivate mutating func readAddress() throws(DecodingFault) -> IPAddress {
+    fileprivate mutating func readAddress() throws(BinaryDecodingError) -> IPAddress {
         IPAddress(high: try read(), low: try read())
     }
 }

@@ -20,7 +20,7 @@ package enum GuardProcess {
         Log.inheritFormat()
         let channel = GuardChannel(owning: STDIN_FILENO)
         defer { Log.flush() }
-        _ = channel.send(GuardReport.introduction(speaks: GuardOrder.version, version: version).encoded())
+        _ = channel.send(GuardReport.introduction(speaks: GuardCommand.version, version: version).encoded())
         do throws(VirtualIPError) {
             let lock = try GuardLock(interface: interface, gateway: clinux_peer_pid(STDIN_FILENO))
             let orphans = try guardAddresses(of: interface, channel)
@@ -37,7 +37,7 @@ package enum GuardProcess {
     /// Runs the guard session. Returns once the addresses are removed and this guard no longer touches the interface.
     private static func guardAddresses(
         of interface: String, _ channel: GuardChannel
-    ) throws(VirtualIPError) -> OrphanedConnections? {
+    ) throws(VirtualIPError) -> OrphanExporter? {
         // Raise the priority first, so that the session's threads inherit it.
         takePriority()
         return try GuardSession(interface: interface, channel).serve()

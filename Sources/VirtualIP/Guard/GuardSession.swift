@@ -18,30 +18,30 @@ final class GuardSession {
     private let manager: VirtualIPManager
     private let timer: TimerDescriptor
     private let link: WakeEventBox
-    private var order = GuardOrder(sequence: 0, lease: nil, isShuttingDown: false)
-    private var witnesses: Witnesses?
-    private var schedule = NoticeSchedule()
+    private var order = GuardCommand(sequence: 0, lease: nil, isShuttingDown: false)
+    private var witnesses: NoticePeers?
+    private var schedule = ReleaseNoticeSchedule()
     private var goneSince: Instant?
     /// A resignation request that has not been reported yet, because the gateway's socket was full.
-    private var resignation: VirtualIPClaim.Reason?
+    private var resignation: VirtualIPClaimState.Reason?
     private var owesReport = true
-    private var toldTroubles: [AddressTrouble] = []
-    private let notices: NoticeSocket
+    private var toldTroubles: [AddressProblem] = []
+    private let notices: GuardNoticeSocket
     /// The guard's side of the descriptor store, or nil if the gateway stores no connections.
-    private var keeper: CustodyKeeper?
+    private var keeper: GuardDescriptorStore?
     /// A duplicate of the gateway's `ResetFilter` socket, held so that the gateway's exit does not wait for the kernel
     /// to close it.
-    private var muteSocket: Passed?
+    private var muteSocket: ReceivedDescriptor?
     private var lastHeld: (addresses: [IPAddress], lease: Lease)?
     /// The connections of a gateway that exited while it held their addresses, or shortly afterwards.
-    private var left: Left?
-    private var orphans: OrphanedConnections?
+    private var left: PendingOrphans?
+    private var orphans: OrphanExporter?
 
     init(interface: String, _ channel: GuardChannel) throws(VirtualIPError) {
         let link = try Self.explaining { () throws(SystemError) in try WakeEventBox() }
         self.interface = interface
         self.link = link
-        notices = try Self.explaining { () throws(SystemError) in try NoticeSocket() }
+        notices = try Self.explaining { () throws(SystemError) in try GuardNoticeSocket() }
         timer = try Self.explaining { () throws(SystemError) in try TimerDescriptor() }
         provider = try NetlinkProvider(interface: interface, ownFence: .guard) { link.event.signal() }
         manager = VirtualIPManager(provider: provider)
@@ -59,7 +59,7 @@ final class GuardSession {
     /// Runs until the gateway has exited and its addresses are removed.
     ///
     /// - Returns: The gateway's orphaned connections, if any, which are waiting for their next holder.
-    func serve() -> OrphanedConnections? {
+    func serve() -> OrphanExporter? {
         while true {
             let next = turn(.now())
             if isOver { return orphans }
@@ -107,8 +107,8 @@ final class GuardSession {
 
     /// Sends a release notice to all peers. For borrowed addresses only the gateway's exit is reported, because after
     /// an expiry the leader may have lent them again.
-    private func send(_ cause: ReleaseNotice.Cause, of term: Term, to witnesses: Witnesses) {
-        var notice = ReleaseNotice(
+    private func send(_ cause: AddressReleaseNotice.Cause, of term: Term, to witnesses: NoticePeers) {
+        var notice = AddressReleaseNotice(
             node: witnesses.node, term: term, cause: cause, connections: left.map { UInt32(max($0.count, 1)) } ?? 0)
         if case .borrowed(_, let boot) = order.share {
             guard cause == .processGone else { return }
@@ -139,14 +139,14 @@ final class GuardSession {
                 noteWhatIsLeft()
             case .datagram(let bytes, let descriptors):
                 if !descriptors.isEmpty { beginCustody(descriptors) }
-                do throws(DecodingFault) { take(try GuardOrder(decoding: bytes)) } catch {
+                do throws(BinaryDecodingError) { take(try GuardCommand(decoding: bytes)) } catch {
                     Log.error("guard: cannot read the gateway's message: \(error)")
                 }
             }
         }
     }
 
-    private func take(_ order: GuardOrder) {
+    private func take(_ order: GuardCommand) {
         let former = self.order
         self.order = order
         owesReport = true
@@ -167,23 +167,23 @@ private final class WakeEventBox: Sendable {
 
 /// Preserves client connections when their gateway is killed.
 extension GuardSession {
-    private struct Left {
+    private struct PendingOrphans {
         var addresses: Set<IPAddress>
-        var open: OpenFlows
+        var open: OpenFlowScan
         /// The number of connections in the descriptor store.
         var count: Int
-        var relay: ArrivalRelay
+        var relay: PacketRelay
     }
 
     private func beginCustody(_ descriptors: [Int32]) {
-        let owned = descriptors.map(Passed.init)
+        let owned = descriptors.map(ReceivedDescriptor.init)
         guard 2...3 ~= owned.count else { return Log.error("guard: unexpected number of descriptors received") }
         do throws(SystemError) {
-            let table = try CustodyTable(memory: FileDescriptor(owning: owned[1].take()))
+            let table = try DescriptorStoreTable(memory: FileDescriptor(owning: owned[1].take()))
             // An existing store belongs to this node's old process. Its connections are now owned by the old or the new
             // process.
             keeper?.stop()
-            keeper = try CustodyKeeper(channel: GuardChannel(owning: owned[0].take()), table: table)
+            keeper = try GuardDescriptorStore(channel: GuardChannel(owning: owned[0].take()), table: table)
             muteSocket = owned.dropFirst(2).first
         } catch { Log.warning("guard: open connections will not survive if the gateway is killed: \(error)") }
     }
@@ -198,8 +198,8 @@ extension GuardSession {
             Instant.now() < lastHeld.lease.validUntil + Self.endingLimit
         {
             let addresses = Set(lastHeld.addresses)
-            left = Left(
-                addresses: addresses, open: OpenFlows(to: addresses), count: keeper.count,
+            left = PendingOrphans(
+                addresses: addresses, open: OpenFlowScan(to: addresses), count: keeper.count,
                 relay: provider.keepArrivals(for: lastHeld.addresses))
         } else {
             self.keeper = nil
@@ -214,7 +214,7 @@ extension GuardSession {
         self.keeper = nil
         guard let witnesses, let term = order.lease?.term else { return keeper.stop() }
         do throws(SystemError) {
-            orphans = try OrphanedConnections(
+            orphans = try OrphanExporter(
                 keeper, of: left.addresses, open: left.open, on: interface, by: witnesses, term: term, through: notices
             ) { [relay = left.relay] in relay.connectionsAreThere() }
         } catch {
@@ -225,7 +225,7 @@ extension GuardSession {
 }
 
 /// Owns a descriptor received through SCM_RIGHTS, and closes it unless `take` was called.
-private final class Passed {
+private final class ReceivedDescriptor {
     private var descriptor: Int32?
 
     init(_ raw: Int32) { descriptor = raw }

@@ -6,20 +6,20 @@ import Synchronization
 /// Runs the operator's hook command on a dedicated thread. Calls for different addresses run concurrently, with at most
 /// one per address.
 final class HookRunner: Sendable {
-    struct End: Sendable {
+    struct Completion: Sendable {
         var call: HookCall
         var outcome: HookOutcome
         var lastLine: String
         var duration: Nanoseconds
     }
 
-    private enum Order {
+    private enum Request {
         case start(HookCall)
         case kill(IPAddress)
         case stop
     }
 
-    private final class Run {
+    private final class RunningHook {
         let call: HookCall
         let captured: CapturedProcess
         let startedAt = Instant.now()
@@ -45,8 +45,8 @@ final class HookRunner: Sendable {
     private let command: String
     private let environment: [String]
     private let onEnd: @Sendable () -> Void
-    private let orders: Mailbox<Order>
-    private let ends = Mutex<[End]>([])
+    private let orders: Mailbox<Request>
+    private let ends = Mutex<[Completion]>([])
     private let thread = Mutex<Posix.Thread?>(nil)
 
     /// Starts the runner's thread, on which `onCompletion` is called whenever `takeCompletions` has a new result.
@@ -63,7 +63,7 @@ final class HookRunner: Sendable {
 
     func kill(_ address: IPAddress) { order(.kill(address)) }
 
-    func takeEnds() -> [End] {
+    func takeEnds() -> [Completion] {
         ends.withLock { ends in
             defer { ends = [] }
             return ends
@@ -78,13 +78,13 @@ final class HookRunner: Sendable {
 
     /// Queues a request for the runner's thread. The mailbox cannot overflow, because each address has at most one call
     /// and one kill pending.
-    private func order(_ order: Order) {
+    private func order(_ order: Request) {
         let isTaken = orders.post(order)
         precondition(isTaken, "calls of hooks are bounded by the number of addresses")
     }
 
     private func serve() {
-        var runs: [Run] = []
+        var runs: [RunningHook] = []
         var isStopping = false
         while !isStopping || !runs.isEmpty {
             var polls = [pollfd(fd: orders.descriptor, events: Int16(POLLIN), revents: 0)]
@@ -115,7 +115,7 @@ final class HookRunner: Sendable {
         }
     }
 
-    private func launch(_ call: HookCall) -> Run? {
+    private func launch(_ call: HookCall) -> RunningHook? {
         do throws(SystemError) {
             let captured = try CapturedProcess(
                 command, call.arguments, environment: environment, keeping: Limit.outputBytes)
@@ -126,14 +126,14 @@ final class HookRunner: Sendable {
                 _ = captured.process.wait()
                 throw error
             }
-            return Run(call, captured, end: FileDescriptor(owning: end))
+            return RunningHook(call, captured, end: FileDescriptor(owning: end))
         } catch {
-            note(End(call: call, outcome: .notStarted, lastLine: "\(error)", duration: .zero))
+            note(Completion(call: call, outcome: .notStarted, lastLine: "\(error)", duration: .zero))
             return nil
         }
     }
 
-    private func finish(_ run: Run) {
+    private func finish(_ run: RunningHook) {
         run.captured.read()
         // Kill any background children so that they cannot change the address later. The process group ID cannot be
         // reused before `wait`.
@@ -147,10 +147,10 @@ final class HookRunner: Sendable {
             run.captured.output.split(separator: UInt8(ascii: "\n")).last.map { Array($0.suffix(Limit.lineBytes)) }
             ?? []
         let shown = String(decoding: line.map { 0x20...0x7e ~= $0 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-        note(End(call: run.call, outcome: outcome, lastLine: shown, duration: Instant.now() - run.startedAt))
+        note(Completion(call: run.call, outcome: outcome, lastLine: shown, duration: Instant.now() - run.startedAt))
     }
 
-    private func note(_ end: End) {
+    private func note(_ end: Completion) {
         ends.withLock { $0.append(end) }
         onEnd()
     }

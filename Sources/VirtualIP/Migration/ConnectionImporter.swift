@@ -9,8 +9,8 @@ final class ConnectionImporter: Sendable {
         case offer(MigrationOffer, from: NodeID)
         case withdrawn(move: UInt64, by: NodeID)
         case serve([IPAddress], ports: [UInt16])
-        case orphaned(ReleaseNotice, NoticeKey, NoticeListener.Correspondent)
-        case orphanNote(OrphanNote)
+        case orphaned(AddressReleaseNotice, NoticeSigningKey, GuardNoticeListener.ReplyAddress)
+        case orphanNote(OrphanMessage)
         case stop
     }
 
@@ -21,13 +21,13 @@ final class ConnectionImporter: Sendable {
 
     private let interface: String
     private let host: any MigrationHost
-    private let tally: MoveTally
+    private let tally: MigrationStats
     private let rebuilder: ConnectionRebuilder?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
 
     init(
-        on interface: String, _ host: any MigrationHost, tally: MoveTally, rebuilder: ConnectionRebuilder?
+        on interface: String, _ host: any MigrationHost, tally: MigrationStats, rebuilder: ConnectionRebuilder?
     ) throws(SystemError) {
         self.interface = interface
         self.host = host
@@ -43,11 +43,11 @@ final class ConnectionImporter: Sendable {
     /// Discards an offer because `node` keeps the connections after all.
     func withdrawn(move: UInt64, by node: NodeID) { mailbox.post(.withdrawn(move: move, by: node)) }
 
-    func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
+    func orphaned(_ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress) {
         mailbox.post(.orphaned(notice, key, sender))
     }
 
-    func received(_ note: OrphanNote) { mailbox.post(.orphanNote(note)) }
+    func received(_ note: OrphanMessage) { mailbox.post(.orphanNote(note)) }
 
     func serve(addresses: [IPAddress], ports: [UInt16]) { mailbox.post(.serve(addresses, ports: ports)) }
 
@@ -58,7 +58,7 @@ final class ConnectionImporter: Sendable {
 
     private func run() {
         var arriving = ImportedConnections()
-        var orphans = OrphanImports(on: interface)
+        var orphans = OrphanImporter(on: interface)
         var (addresses, ports): ([IPAddress], [UInt16]) = ([], [])
         func isServed(_ image: TCPConnectionImage) -> Bool {
             addresses.contains(image.local.ip) && ports.contains(image.local.port)
@@ -105,7 +105,7 @@ final class ConnectionImporter: Sendable {
     private func takeOver(_ images: [TCPConnectionImage]) -> Set<ConnectionRecord.Flow> {
         var flows: Set<ConnectionRecord.Flow> = []
         for piece in images.pieces(of: Self.pieceCount) {
-            let sockets = RepairedSocket.restored(piece)
+            let sockets = TCPRepairSocket.restored(piece)
             tally.lost(piece.count - sockets.count)
             goOn(with: sockets)
             flows.formUnion(sockets.map(\.image.flow))
@@ -146,13 +146,13 @@ final class ConnectionImporter: Sendable {
         if late.isEmpty { return }
         Log.warning("vip: dropped \(late.count) open connections that arrived without their virtual addresses")
         tally.lost(late.count)
-        for records in ConnectionRecords.notes(of: late) {
+        for records in ConnectionRecordBatch.notes(of: late) {
             host.send(.abandoned(records.encoded()), to: host.view?.connected ?? [])
         }
     }
 
     /// Resumes the connections that this node's killed gateway process left behind.
-    private func goOn(with connections: [ArrivingConnection]) {
+    private func goOn(with connections: [MigratedConnection]) {
         host.takeIn(connections)
         tally.movedHere(connections.count)
         Log.info("vip: recovered \(connections.count) open connections of the killed gateway process")
@@ -160,8 +160,8 @@ final class ConnectionImporter: Sendable {
 
     /// Takes the sockets out of TCP_REPAIR mode and passes them to the workers. Returns how many were resumed.
     @discardableResult
-    private func goOn(with sockets: [RepairedSocket]) -> Int {
-        let connections = sockets.compactMap { try? ArrivingConnection(resuming: $0) }
+    private func goOn(with sockets: [TCPRepairSocket]) -> Int {
+        let connections = sockets.compactMap { try? MigratedConnection(resuming: $0) }
         host.takeIn(connections)
         tally.movedHere(connections.count)
         tally.lost(sockets.count - connections.count)

@@ -15,8 +15,8 @@ package final class ConnectionMigration: Sendable {
     ///   - interface: The interface that carries the virtual addresses.
     ///   - sharing: Nil if connections should not survive a machine failure.
     package init(
-        on interface: String, _ host: any MigrationHost, sharing: ConnectionSharing?, mute: ResetMute?,
-        moves: MoveTally, rebuilds: RebuildTally
+        on interface: String, _ host: any MigrationHost, sharing: ConnectionRecordPublisher?, mute: ResetFilter?,
+        moves: MigrationStats, rebuilds: RebuildStats
     ) throws(SystemError) {
         recovery = try sharing.map { sharing throws(SystemError) in
             ConnectionRecovery(host, sharing, try ConnectionRebuilder(host, mute: mute, tally: rebuilds))
@@ -35,9 +35,9 @@ package final class ConnectionMigration: Sendable {
     package func serve(addresses: [IPAddress], ports: [UInt16]) { importer.serve(addresses: addresses, ports: ports) }
 
     /// Updates connection sharing and rebuilding. Call it at the end of each consensus turn.
-    package func turn(_ turn: TurnView, held: [IPAddress]) { recovery?.turn(turn, held: held) }
+    package func turn(_ turn: HostTurnContext, held: [IPAddress]) { recovery?.turn(turn, held: held) }
 
-    package func received(_ note: MigrationNote, from node: NodeID) {
+    package func received(_ note: MigrationMessage, from node: NodeID) {
         switch note {
         case .offer(let offer):
             importer.offered(offer, by: node)
@@ -52,10 +52,10 @@ package final class ConnectionMigration: Sendable {
     // MARK: Called on the notice listener's thread
 
     /// Handles a notice that the gateway that held the addresses was killed and that its guard has the connections.
-    package func orphaned(_ notice: ReleaseNotice, key: NoticeKey, by sender: NoticeListener.Correspondent) {
+    package func orphaned(_ notice: AddressReleaseNotice, key: NoticeSigningKey, by sender: GuardNoticeListener.ReplyAddress) {
         recovery?.rebuilder.orphaned(by: notice.node)
         importer.orphaned(notice, key: key, by: sender)
     }
 
-    package func received(_ note: OrphanNote) { importer.received(note) }
+    package func received(_ note: OrphanMessage) { importer.received(note) }
 }

@@ -19,7 +19,7 @@ extension TCPConnectionImage: BinaryCodable {
         writer.write(bytes: unread)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let (local, peer): (SocketAddress, SocketAddress) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(what: "pair of addresses", offset: reader.offset)
@@ -57,7 +57,7 @@ extension TCPConnectionImage.Options: BinaryCodable {
         writer.write(timestamp ?? 0)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let flags = try reader.read(UInt8.self)
         let segment = try reader.read(UInt32.self)
         let scales = TCPConnectionImage.WindowScales(sending: try reader.read(), receiving: try reader.read())

@@ -58,7 +58,7 @@ package enum NetlinkEvent: Equatable, Sendable {
     /// The result of a request. `code` is 0 on success, otherwise an errno.
     case acknowledgement(sequence: UInt32, code: Int32)
     case endOfList(sequence: UInt32)
-    case address(PresentAddress)
+    case address(InterfaceAddress)
     case addressRemoved(IPAddress, interface: UInt32)
     case link(interface: UInt32, isUp: Bool)
     case other
@@ -103,7 +103,7 @@ package enum NetlinkEvent: Equatable, Sendable {
 
     /// Parses an address message. IFA_LOCAL takes precedence, because IFA_ADDRESS is the peer's address on
     /// point-to-point links.
-    private static func parseAddress(_ body: Slice<UnsafeRawBufferPointer>) -> PresentAddress? {
+    private static func parseAddress(_ body: Slice<UnsafeRawBufferPointer>) -> InterfaceAddress? {
         guard let message = body.read(ifaddrmsg.self) else { return nil }
         var found: IPAddress?
         var secondsLeft: UInt32?
@@ -120,7 +120,7 @@ package enum NetlinkEvent: Equatable, Sendable {
             rest = rest.dropFirst(netlinkAligned(Int(attribute.rta_len)))
         }
         return found.map {
-            PresentAddress(
+            InterfaceAddress(
                 $0, prefixLength: message.ifa_prefixlen, interface: message.ifa_index, secondsLeft: secondsLeft)
         }
     }

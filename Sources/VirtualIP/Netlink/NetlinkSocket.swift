@@ -66,9 +66,9 @@ package struct NetlinkSocket: ~Copyable {
         }
     }
 
-    package mutating func addresses() throws(SystemError) -> [PresentAddress] {
+    package mutating func addresses() throws(SystemError) -> [InterfaceAddress] {
         try send(NetlinkRequest.listAddresses(sequence: nextSequence()), "list addresses")
-        var found: [PresentAddress] = []
+        var found: [InterfaceAddress] = []
         while true {
             for event in try receive("list addresses") {
                 switch event {

@@ -3,7 +3,7 @@ import Glibc
 import Posix
 import TLS
 
-package struct AdminAnswer: Equatable, Sendable {
+package struct AdminClientResponse: Equatable, Sendable {
     package var status: UInt16
     package var entityTag: String?
     package var body: [UInt8]
@@ -35,18 +35,18 @@ package enum AdminExchange {
     private static let answerLimit = SnapshotArchive.byteLimit
 
     package static func run(
-        _ call: AdminCall, at endpoint: AdminPlace, as identity: AdminIdentity? = nil
-    ) throws(AdminExchangeError) -> AdminAnswer {
-        let place = try Place(endpoint)
-        let connection: HTTPCallConnection
-        do throws(HTTPCallFailure) { connection = try connect(to: place, for: call, as: identity) } catch {
+        _ call: AdminClientRequest, at endpoint: AdminAddress, as identity: AdminClientIdentity? = nil
+    ) throws(AdminExchangeError) -> AdminClientResponse {
+        let place = try ResolvedEndpoint(endpoint)
+        let connection: HTTPClientConnection
+        do throws(HTTPClientError) { connection = try connect(to: place, for: call, as: identity) } catch {
             throw .notSent(reason(error))
         }
-        do throws(HTTPCallFailure) {
+        do throws(HTTPClientError) {
             try connection.send(call.message(to: place.host))
             let answer = try connection.receiveAnswer(to: call.method, bodyLimit: answerLimit)
             guard answer["Content-Length"] != nil else { throw .tooLong(limit: answerLimit) }
-            return AdminAnswer(status: UInt16(answer.status), entityTag: answer["ETag"], body: answer.body)
+            return AdminClientResponse(status: UInt16(answer.status), entityTag: answer["ETag"], body: answer.body)
         } catch {
             // In TLS 1.3, a server rejects a client certificate only after the client has finished its handshake (RFC
             // 8446, section 4.4.2). The node has not read the request in that case.
@@ -55,14 +55,14 @@ package enum AdminExchange {
         }
     }
 
-    private enum Place {
+    private enum ResolvedEndpoint {
         case tcp(SocketAddress)
         case unix(String)
 
-        init(_ endpoint: AdminPlace) throws(AdminExchangeError) {
+        init(_ endpoint: AdminAddress) throws(AdminExchangeError) {
             switch endpoint {
             case .tcp(let address):
-                do throws(ResolutionFailure) { self = .tcp(try address.resolved()[0]) } catch {
+                do throws(HostResolutionError) { self = .tcp(try address.resolved()[0]) } catch {
                     throw .notSent("\(error)")
                 }
             case .unix(let path): self = .unix(path)
@@ -79,29 +79,29 @@ package enum AdminExchange {
     }
 
     private static func connect(
-        to place: Place, for call: AdminCall, as identity: AdminIdentity?
-    ) throws(HTTPCallFailure) -> HTTPCallConnection {
+        to place: ResolvedEndpoint, for call: AdminClientRequest, as identity: AdminClientIdentity?
+    ) throws(HTTPClientError) -> HTTPClientConnection {
         let now = Instant.now()
         let deadline = now + call.timeout
         switch place {
         case .tcp(let address):
-            let connection = try HTTPCallConnection(
-                CallSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
+            let connection = try HTTPClientConnection(
+                HTTPClientSocket(to: address), until: min(deadline, now + connectTimeout), deadline: deadline,
                 limit: call.timeout)
             if let identity { try secure(connection, identity) }
             return connection
         case .unix(let path):
-            return try HTTPCallConnection(
-                CallSocket(toUnix: path), until: deadline, deadline: deadline, limit: call.timeout)
+            return try HTTPClientConnection(
+                HTTPClientSocket(toUnix: path), until: deadline, deadline: deadline, limit: call.timeout)
         }
     }
 
     /// Performs the TLS handshake and verifies that the server's certificate belongs to a node of the same cluster.
     private static func secure(
-        _ connection: HTTPCallConnection, _ identity: AdminIdentity
-    ) throws(HTTPCallFailure) {
-        let session: TLSSession
-        do throws(TLSFailure) { session = try TLSSession(identity.context, .client) } catch { throw .unusable(error) }
+        _ connection: HTTPClientConnection, _ identity: AdminClientIdentity
+    ) throws(HTTPClientError) {
+        let session: BufferedTLSConnection
+        do throws(TLSError) { session = try BufferedTLSConnection(identity.context, .client) } catch { throw .unusable(error) }
         try connection.secure(session)
         guard case .node = session.peer(in: identity.cluster) else {
             throw .notSecured(.certificate("it does not belong to a node of cluster '\(identity.cluster)'"))
@@ -109,7 +109,7 @@ package enum AdminExchange {
     }
 
     /// Describes the error without the node's address, which the caller adds to the message.
-    private static func reason(_ failure: HTTPCallFailure) -> String {
+    private static func reason(_ failure: HTTPClientError) -> String {
         switch failure {
         case .unknownHost(_, let reason): reason
         case .unreachable(_, let code), .lost(let code): SystemError.message(for: code)

@@ -10,13 +10,13 @@ extension ClusterClient {
     private static let transferAttempts = 3
 
     /// Looks up a cluster member by name, or else by ID.
-    package func member(_ text: String) throws(CommandFailure) -> StatusDocument.Node {
+    package func member(_ text: String) throws(CommandError) -> StatusDocument.Node {
         let nodes = try status().nodes
         if let node = nodes.first(where: { $0.name == text }) ?? nodes.first(where: { "\($0.id)" == text }) {
             return node
         }
         let known = nodes.map { "\($0.name) (\($0.id))" }.joined(separator: ", ")
-        throw CommandFailure(
+        throw CommandError(
             .failure, printable("no node \(text) in this cluster; its nodes are \(known)"))
     }
 
@@ -24,7 +24,7 @@ extension ClusterClient {
     /// in `before` will do.
     func transferLeadership(
         from before: StatusDocument, to target: UInt64?
-    ) throws(CommandFailure) -> (leader: StatusDocument.Node, StatusDocument) {
+    ) throws(CommandError) -> (leader: StatusDocument.Node, StatusDocument) {
         var present = before
         for _ in 0..<Self.transferAttempts {
             _ = try ask(.post("/v1/leader/transfer", MemberCommands.encoded(LeadershipMoveDocument(to: target))))
@@ -37,13 +37,13 @@ extension ClusterClient {
             if target == nil ? leader.id != before.leader : leader.id == target { return (leader, present) }
         }
         let state = present.leader.map { "node \($0) leads" } ?? "there is no leader"
-        throw CommandFailure(.failure, "leadership did not move: \(state); try again")
+        throw CommandError(.failure, "leadership did not move: \(state); try again")
     }
 
     /// Polls the cluster status until there is a quorum and `condition` holds. Returns false on timeout.
     func wait(
         _ limit: Nanoseconds, until isAsWanted: (StatusDocument) -> Bool
-    ) throws(CommandFailure) -> Bool {
+    ) throws(CommandError) -> Bool {
         let deadline = Instant.now() + limit
         while true {
             let status = try status()

@@ -24,8 +24,8 @@ extension CommandName {
         summary: "Sets a key.",
         details: """
             All nodes share the keys. The command returns when a majority of nodes has the value on disk. A key is \
-            \(KeyName.rule). A value has at most \(KeySpace.Limit.valueBytes) bytes, and the store at most \
-            \(KeySpace.Limit.keys) keys.
+            \(KeyName.rule). A value has at most \(KeyValueStore.Limit.valueBytes) bytes, and the store at most \
+            \(KeyValueStore.Limit.keys) keys.
             """,
         examples: [
             ("gwnode keys put deploy/lock alice --if-absent", "Take a lock; fails if someone else holds it"),

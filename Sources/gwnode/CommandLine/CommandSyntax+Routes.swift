@@ -8,7 +8,7 @@ extension CommandName {
         operands: "[METHOD] URL", operandCount: 1...2,
         options: accessOptions + [
             OptionSyntax(name: "-H", value: "LINE", summary: "Add a request header. Repeatable.", repeats: true),
-            .value("--client", "IP", "The client's address. Default: \(ExplainedRequest.standardClient)."),
+            .value("--client", "IP", "The client's address. Default: \(RequestToExplain.standardClient)."),
             formatOption,
             staleOption,
         ],

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 /// The source of the value for `gwnode keys put`: a command-line argument or a file.
-package enum KeyValue: Equatable, Sendable {
+package enum KeyValueSource: Equatable, Sendable {
     case text(String)
     case file(String)
 }
@@ -24,7 +24,7 @@ extension Invocation {
         return prefix
     }
 
-    static func keyValue(_ parsed: ParsedArguments) throws(UsageError) -> KeyValue {
+    static func keyValue(_ parsed: ParsedArguments) throws(UsageError) -> KeyValueSource {
         switch (parsed.operands.dropFirst().first, parsed.value("--file")) {
         case (let text?, nil): return .text(text)
         case (nil, let file?): return .file(file)

@@ -22,9 +22,9 @@ extension Invocation {
         return value
     }
 
-    private static func endpoint(_ option: String, _ parsed: ParsedArguments) throws(UsageError) -> AdminPlace {
+    private static func endpoint(_ option: String, _ parsed: ParsedArguments) throws(UsageError) -> AdminAddress {
         let text = try required(option, parsed)
-        if text.hasPrefix(AdminPlace.unixPrefix), let endpoint = AdminPlace(parsing: text) { return endpoint }
+        if text.hasPrefix(AdminAddress.unixPrefix), let endpoint = AdminAddress(parsing: text) { return endpoint }
         return .tcp(try address(option, parsed))
     }
 

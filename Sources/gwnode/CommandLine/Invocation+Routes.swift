@@ -3,7 +3,7 @@ import Posix
 
 extension Invocation {
     static func explanation(_ parsed: ParsedArguments) throws(UsageError) -> Invocation {
-        let client = parsed.value("--client") ?? ExplainedRequest.standardClient
+        let client = parsed.value("--client") ?? RequestToExplain.standardClient
         guard let address = IPAddress(client) else {
             throw UsageError("--client \(printable(client)) is not an IP address such as 203.0.113.9")
         }
@@ -12,7 +12,7 @@ extension Invocation {
                 "\(printable(parsed.operands.last ?? "")) is not a URL such as https://example.org/api")
         }
         let method = parsed.operands.count == 2 ? parsed.operands[0] : "GET"
-        let request = ExplainedRequest(method: method, url: url, headers: parsed.list("-H"), client: address)
+        let request = RequestToExplain(method: method, url: url, headers: parsed.list("-H"), client: address)
         return .explain(try access(parsed), request, try format(parsed), consistency(parsed))
     }
 

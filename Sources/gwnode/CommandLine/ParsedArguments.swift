@@ -52,7 +52,7 @@ package struct ParsedArguments: Sendable {
         if let command = CommandName(rawValue: first) { return command }
         let family = CommandName.allCases.filter { $0.words.count == 2 && $0.words[0] == first }
         if family.isEmpty {
-            if let answer = FamiliarWords.answer(to: first) {
+            if let answer = CommandSuggestions.answer(to: first) {
                 throw UsageError("unknown command \(quoted(first)); \(answer)")
             }
             let known = CommandName.allCases.map { $0.words[0] }
@@ -63,7 +63,7 @@ package struct ParsedArguments: Sendable {
             throw UsageError("\(first) needs a subcommand: \(verbs.joined(separator: ", "))")
         }
         if let command = CommandName(rawValue: "\(first) \(second)") { return command }
-        let near = Spelling.closest(to: second, among: verbs).map { "did you mean \(first) \($0)?" }
+        let near = SpellingCorrector.closest(to: second, among: verbs).map { "did you mean \(first) \($0)?" }
         throw UsageError("unknown command \(quoted("\(first) \(second)")); \(near ?? "see `gwnode help`")")
     }
 
@@ -71,7 +71,7 @@ package struct ParsedArguments: Sendable {
         _ argument: String, _ rest: inout ArraySlice<String>, _ syntax: CommandSyntax
     ) throws(UsageError) {
         var parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
-        if let familiar = FamiliarWords.option(parts[0], parts.count == 2 ? parts[1] : nil, for: syntax) {
+        if let familiar = CommandSuggestions.option(parts[0], parts.count == 2 ? parts[1] : nil, for: syntax) {
             parts = [familiar.name] + [familiar.value].compactMap(\.self)
         }
         guard let option = syntax.options.first(where: { $0.name == parts[0] }) else {
@@ -106,7 +106,7 @@ package struct ParsedArguments: Sendable {
 
 /// Returns "did you mean ...?" if a candidate is spelled similarly to `word`, and otherwise a pointer to the help.
 private func advice(_ word: String, _ candidates: [String], _ help: String) -> String {
-    if let near = Spelling.closest(to: word, among: candidates) { return "did you mean \(near)?" }
+    if let near = SpellingCorrector.closest(to: word, among: candidates) { return "did you mean \(near)?" }
     return "see `\(help)`"
 }
 

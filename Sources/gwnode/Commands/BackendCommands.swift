@@ -3,7 +3,7 @@ import Gateway
 import Posix
 
 enum BackendCommands {
-    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandFailure) -> ExitCode {
+    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let upstreams = try client.status().upstreams
         switch format {
         case .json:
@@ -18,12 +18,12 @@ enum BackendCommands {
 
     static func setMode(
         _ client: ClusterClient, _ mode: BackendMode, upstream: String?, _ address: SocketAddress, isConfirmed: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let upstreams = if let upstream { [upstream] } else { try upstreamNames(with: address, client) }
         if mode != .enabled {
-            try Consent.obtain(
+            try ConfirmationPrompt.obtain(
                 for: mode == .draining ? "Drain \(address)" : "Disable \(address)",
-                Consequences.taking(address.description, off: upstreams, in: try client.status()),
+                ImpactWarnings.taking(address.description, off: upstreams, in: try client.status()),
                 isConfirmed: isConfirmed)
         }
         guard let body = try? JSONEncoder().encode(BackendModeDocument(mode: mode)) else {
@@ -39,7 +39,7 @@ enum BackendCommands {
 
     static func put(
         _ client: ClusterClient, _ backend: BackendKey, weight: Int?, mustExist: Bool, ifRevision: Revision?
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         if mustExist { try find(backend, client) }
         let body = MemberCommands.encoded(BackendWeightDocument(weight: weight))
         return try edit(client, .put(target(backend), body, ifMatch: ifRevision.map { "\"\($0)\"" })) {
@@ -49,19 +49,19 @@ enum BackendCommands {
 
     static func remove(
         _ client: ClusterClient, _ backend: BackendKey, ifRevision: Revision?, isConfirmed: Bool
-    ) throws(CommandFailure) -> ExitCode {
-        try Consent.obtain(
+    ) throws(CommandError) -> ExitCode {
+        try ConfirmationPrompt.obtain(
             for: "Remove \(backend)",
-            Consequences.taking(backend.address.description, off: [backend.upstream], in: try client.status()),
+            ImpactWarnings.taking(backend.address.description, off: [backend.upstream], in: try client.status()),
             isConfirmed: isConfirmed)
-        var call = AdminCall.delete(target(backend))
+        var call = AdminClientRequest.delete(target(backend))
         call.ifMatch = ifRevision.map { "\"\($0)\"" }
         return try edit(client, call) { "revision \($0) no longer has \(backend)" }
     }
 
     static func register(
         _ client: ClusterClient, _ key: RegistrationKey, _ registration: Registration
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let body = MemberCommands.encoded(RegistrationDocument(registration))
         let answer = try client.ask(for: RegisteredDocument.self, .put(target(key), body))
         let done = answer.renewed ? "renewed" : "registered"
@@ -70,7 +70,7 @@ enum BackendCommands {
         return .success
     }
 
-    static func deregister(_ client: ClusterClient, _ key: RegistrationKey) throws(CommandFailure) -> ExitCode {
+    static func deregister(_ client: ClusterClient, _ key: RegistrationKey) throws(CommandError) -> ExitCode {
         _ = try client.ask(.delete(target(key)))
         Terminal.write(printable("\(key) is deregistered") + "\n")
         return .success
@@ -81,10 +81,10 @@ enum BackendCommands {
     }
 
     private static func edit(
-        _ client: ClusterClient, _ call: AdminCall, _ report: (UInt64) -> String
-    ) throws(CommandFailure) -> ExitCode {
+        _ client: ClusterClient, _ call: AdminClientRequest, _ report: (UInt64) -> String
+    ) throws(CommandError) -> ExitCode {
         guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
-            throw CommandFailure(.failure, "the node's response has no revision; see `gwnode status`")
+            throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
         }
         Terminal.write(printable(report(revision)) + "\n")
         return .success
@@ -95,29 +95,29 @@ enum BackendCommands {
             + PercentEncoding.encode(backend.address.description)
     }
 
-    private static func find(_ backend: BackendKey, _ client: ClusterClient) throws(CommandFailure) {
+    private static func find(_ backend: BackendKey, _ client: ClusterClient) throws(CommandError) {
         let upstreams = try client.status().upstreams
         guard let upstream = upstreams.first(where: { $0.name == backend.upstream }) else {
-            let advice = Suggestion.text(for: backend.upstream, among: upstreams.map(\.name))
-            throw CommandFailure(.failure, "there is no upstream \(backend.upstream); \(advice)")
+            let advice = NameSuggestion.text(for: backend.upstream, among: upstreams.map(\.name))
+            throw CommandError(.failure, "there is no upstream \(backend.upstream); \(advice)")
         }
         let known = upstream.backends.map(\.address)
         if known.contains(backend.address.description) { return }
-        let advice = Suggestion.text(for: backend.address.description, among: known)
-        throw CommandFailure(.failure, "upstream \(backend.upstream) has no backend \(backend.address); \(advice)")
+        let advice = NameSuggestion.text(for: backend.address.description, among: known)
+        throw CommandError(.failure, "upstream \(backend.upstream) has no backend \(backend.address); \(advice)")
     }
 
     private static func upstreamNames(
         with address: SocketAddress, _ client: ClusterClient
-    ) throws(CommandFailure) -> [String] {
+    ) throws(CommandError) -> [String] {
         let upstreams = try client.status().upstreams
         let names =
             upstreams
             .filter { $0.backends.contains { $0.address == address.description } }.map(\.name)
         if names.isEmpty {
             let known = Set(upstreams.flatMap(\.backends).map(\.address)).sorted()
-            let advice = Suggestion.text(for: address.description, among: known)
-            throw CommandFailure(.failure, "no upstream has a backend \(address); \(advice)")
+            let advice = NameSuggestion.text(for: address.description, among: known)
+            throw CommandError(.failure, "no upstream has a backend \(address); \(advice)")
         }
         return names
     }

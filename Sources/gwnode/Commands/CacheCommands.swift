@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 enum CacheCommands {
-    static func purge(_ client: ClusterClient, _ document: CachePurgeDocument) throws(CommandFailure)
+    static func purge(_ client: ClusterClient, _ document: CachePurgeDocument) throws(CommandError)
         -> ExitCode
     {
         _ = try client.ask(.post("/v1/cache/purge", MemberCommands.encoded(document)))

@@ -6,17 +6,17 @@ import Raft
 import TLS
 
 enum CertificateCommands {
-    static func makeAuthority(in directory: String, days: Int) throws(CommandFailure) -> ExitCode {
-        let files = AuthorityFiles(directory: directory)
+    static func makeAuthority(in directory: String, days: Int) throws(CommandError) -> ExitCode {
+        let files = CertificateAuthorityPaths(directory: directory)
         try refuseExisting([files.certificate, files.key], cure: "use another --directory")
-        let (authority, key) = try explaining { () throws(TLSFailure) in
+        let (authority, key) = try explaining { () throws(TLSError) in
             try CertificateAuthority.make(name: "gwnode certificate authority", days: days)
         }
         do throws(SystemError) { try makeDirectories(directory) } catch {
-            throw CommandFailure(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.cure)")
         }
-        try File.write(key.text, to: files.key)
-        try File.write(authority.certificate.text, to: files.certificate, mode: 0o644)
+        try FileIO.write(key.text, to: files.key)
+        try FileIO.write(authority.certificate.text, to: files.certificate, mode: 0o644)
         Terminal.write(
             """
             \(files.certificate): the CA certificate; copy it to every node
@@ -29,22 +29,22 @@ enum CertificateCommands {
 
     static func issue(
         in directory: String, nodeFile: String, only node: UInt64?, days: Int, renew: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let configuration = try read(nodeFile)
         let peers = configuration.peers.filter { node == nil || $0.id.number == node }
         guard !peers.isEmpty else {
             let known = configuration.peers.map { "\($0.id)" }.joined(separator: ", ")
-            throw CommandFailure(.failure, "\(nodeFile): no peer has id \(node ?? 0); the ids are \(known)")
+            throw CommandError(.failure, "\(nodeFile): no peer has id \(node ?? 0); the ids are \(known)")
         }
-        let authority = try openAuthority(AuthorityFiles(directory: directory))
-        let targets = peers.map { (peer: $0, files: MemberFiles(directory: directory, name: "node-\($0.id.number)")) }
+        let authority = try openAuthority(CertificateAuthorityPaths(directory: directory))
+        let targets = peers.map { (peer: $0, files: IssuedCertificatePaths(directory: directory, name: "node-\($0.id.number)")) }
         if !renew {
             try refuseExisting(
                 targets.flatMap { [$0.files.certificate, $0.files.key] }, cure: "use --renew to replace it")
         }
         for (peer, files) in targets {
-            let name = NodeName(cluster: configuration.cluster, node: peer.id.number)
-            let (certificate, key) = try explaining { () throws(TLSFailure) in
+            let name = CertificateNodeName(cluster: configuration.cluster, node: peer.id.number)
+            let (certificate, key) = try explaining { () throws(TLSError) in
                 try authority.issue(for: name, hosts: Self.hosts(of: peer), days: days)
             }
             try write(certificate, key, to: files)
@@ -60,12 +60,12 @@ enum CertificateCommands {
 
     static func issue(
         in directory: String, nodeFile: String, forOperator name: String, days: Int, renew: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let cluster = try read(nodeFile).cluster
-        let authority = try openAuthority(AuthorityFiles(directory: directory))
-        let files = MemberFiles(directory: directory, name: "operator-\(name)")
+        let authority = try openAuthority(CertificateAuthorityPaths(directory: directory))
+        let files = IssuedCertificatePaths(directory: directory, name: "operator-\(name)")
         if !renew { try refuseExisting([files.certificate, files.key], cure: "use --renew to replace it") }
-        let (certificate, key) = try explaining { () throws(TLSFailure) in
+        let (certificate, key) = try explaining { () throws(TLSError) in
             try authority.issue(forOperator: name, of: cluster, days: days)
         }
         try write(certificate, key, to: files)
@@ -79,10 +79,10 @@ enum CertificateCommands {
     }
 
     private static func write(
-        _ certificate: Certificate, _ key: PrivateKey, to files: MemberFiles
-    ) throws(CommandFailure) {
-        try File.write(key.text, to: files.key)
-        try File.write(certificate.text, to: files.certificate, mode: 0o644)
+        _ certificate: Certificate, _ key: PrivateKey, to files: IssuedCertificatePaths
+    ) throws(CommandError) {
+        try FileIO.write(key.text, to: files.key)
+        try FileIO.write(certificate.text, to: files.certificate, mode: 0o644)
     }
 
     /// Returns the host names and IP addresses at which the peer is reached, for its certificate's subject alternative
@@ -95,45 +95,45 @@ enum CertificateCommands {
         return hosts
     }
 
-    private static func read(_ nodeFile: String) throws(CommandFailure) -> NodeConfiguration {
-        let bytes = try File.readConfiguration(nodeFile, as: .node)
+    private static func read(_ nodeFile: String) throws(CommandError) -> NodeConfiguration {
+        let bytes = try FileIO.readConfiguration(nodeFile, as: .node)
         do throws(ConfigurationProblems) { return try NodeConfiguration.read(bytes, file: nodeFile) } catch {
-            throw CommandFailure(.failure, lines: error.problems.map(\.description))
+            throw CommandError(.failure, lines: error.problems.map(\.description))
         }
     }
 
-    private static func openAuthority(_ files: AuthorityFiles) throws(CommandFailure) -> CertificateAuthority {
-        let certificate = try File.read(files.certificate)
-        let key = try File.read(files.key)
-        return try explaining { () throws(TLSFailure) in
-            do throws(TLSFailure) {
+    private static func openAuthority(_ files: CertificateAuthorityPaths) throws(CommandError) -> CertificateAuthority {
+        let certificate = try FileIO.read(files.certificate)
+        let key = try FileIO.read(files.key)
+        return try explaining { () throws(TLSError) in
+            do throws(TLSError) {
                 return try CertificateAuthority(Certificate.readAll(certificate)[0], PrivateKey.read(key))
-            } catch { throw TLSFailure("\(files.certificate), \(files.key): \(error)") }
+            } catch { throw TLSError("\(files.certificate), \(files.key): \(error)") }
         }
     }
 
-    private static func refuseExisting(_ paths: [String], cure: String) throws(CommandFailure) {
+    private static func refuseExisting(_ paths: [String], cure: String) throws(CommandError) {
         // lstat makes a dangling symbolic link count as existing, because another user may have planted it.
         var status = stat()
         for path in paths where lstat(path, &status) == 0 {
-            throw CommandFailure(.failure, "\(path) exists; nothing was changed; \(cure)")
+            throw CommandError(.failure, "\(path) exists; nothing was changed; \(cure)")
         }
     }
 
     private static func explaining<Value>(
-        _ body: () throws(TLSFailure) -> Value
-    ) throws(CommandFailure) -> Value {
-        do throws(TLSFailure) { return try body() } catch { throw CommandFailure(.failure, "\(error)") }
+        _ body: () throws(TLSError) -> Value
+    ) throws(CommandError) -> Value {
+        do throws(TLSError) { return try body() } catch { throw CommandError(.failure, "\(error)") }
     }
 }
 
-private struct AuthorityFiles {
+private struct CertificateAuthorityPaths {
     let directory: String
     var certificate: String { directory + "/ca.crt" }
     var key: String { directory + "/ca.key" }
 }
 
-private struct MemberFiles {
+private struct IssuedCertificatePaths {
     let directory: String
     let name: String
     var certificate: String { "\(directory)/\(name).crt" }

@@ -6,14 +6,14 @@ import Posix
 enum DrillCommand {
     static func run(
         _ client: ClusterClient, _ kind: DrillKind, count: Int, isConfirmed: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let status = try client.status()
         let service = try service(client, status)
         try expectPossible(kind, status)
         if kind.isFault, !isConfirmed, !isOnOneMachine(status) { try askForConsent(kind, count, status) }
-        let interruption: DrillInterruption
-        do throws(SystemError) { interruption = try DrillInterruption() } catch {
-            throw CommandFailure(.failure, "\(error); \(error.cure)")
+        let interruption: DrillSignalHandler
+        do throws(SystemError) { interruption = try DrillSignalHandler() } catch {
+            throw CommandError(.failure, "\(error); \(error.cure)")
         }
         let place =
             status.virtualAddresses.count == 1 ? "http://\(service)/" : "a virtual address on port \(service.port)"
@@ -30,7 +30,7 @@ enum DrillCommand {
         var exit = ExitCode.success
         Terminal.write(DrillReport.heading + "\n")
         for number in 1...count {
-            do throws(DrillEnd) {
+            do throws(DrillError) {
                 let (round, leaders) = try drill.round()
                 report.add(round)
                 Terminal.write(DrillReport.line(number, round, leaders: leaders) + "\n")
@@ -52,20 +52,20 @@ enum DrillCommand {
     /// listener.
     private static func service(
         _ client: ClusterClient, _ status: StatusDocument
-    ) throws(CommandFailure) -> SocketAddress {
+    ) throws(CommandError) -> SocketAddress {
         guard let address = status.virtualAddresses.first.flatMap({ IPAddress($0.address) }) else {
-            throw CommandFailure(.failure, "the cluster has no virtual address; add one to test failover")
+            throw CommandError(.failure, "the cluster has no virtual address; add one to test failover")
         }
         let text = try client.ask(.get("/v1/config")).body
         guard
             let configuration = try? GatewayConfiguration.reading(text, file: "the configuration in force", of: .stored)
                 .value
         else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure, "cannot read the configuration in force; do the nodes run another version of gwnode?")
         }
         guard let listener = configuration.listeners.first(where: { $0.tls == nil }) else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure,
                 "every listener uses TLS, and the drill uses plain HTTP; add a listener with `redirectTo`")
         }
@@ -73,17 +73,17 @@ enum DrillCommand {
     }
 
     /// Throws if this kind of drill cannot run here, before any fault is injected.
-    private static func expectPossible(_ kind: DrillKind, _ status: StatusDocument) throws(CommandFailure) {
+    private static func expectPossible(_ kind: DrillKind, _ status: StatusDocument) throws(CommandError) {
         guard kind.isFault else { return }
         let voters = status.nodes.filter { $0.member == .voter }
         let spare = voters.count - 1
         guard spare * 2 > voters.count else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure,
                 "only \(spare) of \(voters.count) voters would remain, which is not a quorum; see `gwnode status`")
         }
         if kind == .cut, isOnOneMachine(status) {
-            throw CommandFailure(
+            throw CommandError(
                 .failure, "cut needs nodes on different machines; on one machine, use --kind kill or stop")
         }
         // A round starts only when all nodes are up, so tell the user which ones the drill is waiting for.
@@ -92,7 +92,7 @@ enum DrillCommand {
         }
         _ = try Drill.victim(status, kind)
         guard kind == .cut else { return }
-        do throws(NetworkCut.Failure) { _ = try NetworkCut() } catch { throw CommandFailure(.failure, error.reason) }
+        do throws(NetworkPartition.PartitionError) { _ = try NetworkPartition() } catch { throw CommandError(.failure, error.reason) }
     }
 
     /// Returns whether all nodes use loopback addresses, as in the demo.
@@ -100,13 +100,13 @@ enum DrillCommand {
         status.nodes.allSatisfy { HostPort(parsing: $0.raft)?.numericAddress?.ip.isLoopback == true }
     }
 
-    private static func askForConsent(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandFailure)
+    private static func askForConsent(_ kind: DrillKind, _ count: Int, _ status: StatusDocument) throws(CommandError)
     {
         let plan =
             "would \(kind.deed) in cluster \(printable(status.cluster)), \(counted(count, "time")), "
             + "and some requests fail each time"
-        guard isatty(STDIN_FILENO) == 1 else { throw CommandFailure(.failure, "\(plan); add --yes to confirm") }
+        guard isatty(STDIN_FILENO) == 1 else { throw CommandError(.failure, "\(plan); add --yes to confirm") }
         Terminal.write("\(plan). Continue? [y/N] ")
-        guard readLine()?.lowercased() == "y" else { throw CommandFailure(.failure, "canceled; nothing was changed") }
+        guard readLine()?.lowercased() == "y" else { throw CommandError(.failure, "canceled; nothing was changed") }
     }
 }

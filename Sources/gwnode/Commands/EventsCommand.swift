@@ -8,12 +8,12 @@ enum EventsCommand {
 
     static func run(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, follow: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         var last = try show(client, format, consistency, after: 0)
         while follow {
             usleep(pollMicroseconds)
             // Operators follow events when the cluster is in trouble, so use stale reads, which work without a quorum.
-            do throws(CommandFailure) { last = try show(client, format, .stale, after: last) } catch {
+            do throws(CommandError) { last = try show(client, format, .stale, after: last) } catch {
                 guard error.code == .unreachable else { throw error }
             }
         }
@@ -24,8 +24,8 @@ enum EventsCommand {
     private static func show(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency,
         after sequence: UInt64
-    ) throws(CommandFailure) -> UInt64 {
-        let call = AdminCall.get("/v1/events", ["after=\(sequence)"], consistency)
+    ) throws(CommandError) -> UInt64 {
+        let call = AdminClientRequest.get("/v1/events", ["after=\(sequence)"], consistency)
         let document = try client.ask(for: EventsDocument.self, call)
         switch format {
         case .json:

@@ -6,18 +6,18 @@ import Raft
 /// Implements `gwnode force-new-cluster`, which makes a stopped node the only member of its cluster after quorum is
 /// lost.
 enum ForceNewClusterCommand {
-    static func run(configPath: String, isConfirmed: Bool) throws(CommandFailure) -> ExitCode {
+    static func run(configPath: String, isConfirmed: Bool) throws(CommandError) -> ExitCode {
         let stopped = try StoppedNode(configPath: configPath)
         let node = stopped.configuration.node
         guard access("\(stopped.directory)/identity", F_OK) == 0 else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure, "\(stopped.directory) has no node data; check dataDirectory in \(configPath)")
         }
         var report = ""
-        try stopped.standAlone { recovered throws(CommandFailure) in
-            let plan = try Plan(recovered, for: node.id, in: stopped.directory)
+        try stopped.standAlone { recovered throws(CommandError) in
+            let plan = try RecoveryPlan(recovered, for: node.id, in: stopped.directory)
             guard isConfirmed else {
-                throw CommandFailure(
+                throw CommandError(
                     .failure,
                     "would make node \(node.id) (\(node.name)) the only member of cluster "
                         + "\(stopped.configuration.cluster), with \(plan.content), and remove \(plan.others) for good. "
@@ -30,33 +30,33 @@ enum ForceNewClusterCommand {
                 Next: start this node, then add new nodes with new ids (gwnode members add)
 
                 """
-            return StoppedNode.StandAlone(commands: plan.commands, cluster: incarnation)
+            return StoppedNode.ForcedClusterChange(commands: plan.commands, cluster: incarnation)
         }
         Terminal.write(report)
         return .success
     }
 
     /// The commands that remove all other members, with descriptions of the recovered state for the operator.
-    private struct Plan {
+    private struct RecoveryPlan {
         var commands: [[UInt8]]
         var others: String
         var content: String
 
         init(
             _ recovered: NodeStorage<FileSystem>.Recovered, for node: NodeID, in directory: String
-        ) throws(CommandFailure) {
+        ) throws(CommandError) {
             guard recovered.snapshot != nil || !recovered.entries.isEmpty else {
-                throw CommandFailure(
+                throw CommandError(
                     .failure, "\(directory) has no cluster state yet; choose a node that has served clients")
             }
-            var log = AppliedLog()
-            do throws(DecodingFault) {
+            var log = ReplicatedStateMachine()
+            do throws(BinaryDecodingError) {
                 if let snapshot = recovered.snapshot {
-                    log = try AppliedLog(snapshot: snapshot.state, through: snapshot.index)
+                    log = try ReplicatedStateMachine(snapshot: snapshot.state, through: snapshot.index)
                 }
                 try log.apply(recovered.entries)
             } catch {
-                throw CommandFailure(
+                throw CommandError(
                     .failure,
                     "\(directory): cannot read the state (\(error)); was it written by a newer version of gwnode?")
             }
@@ -66,7 +66,7 @@ enum ForceNewClusterCommand {
                 if case .membership(let newer) = entry.payload { membership = newer }
             }
             if state.cluster.aims[node] == .removed {
-                throw CommandFailure(.failure, "node \(node) was removed from its cluster; choose another node")
+                throw CommandError(.failure, "node \(node) was removed from its cluster; choose another node")
             }
             let list = state.commands(leaving: node, of: membership, at: .now())
             commands = list.map { $0.encoded() }

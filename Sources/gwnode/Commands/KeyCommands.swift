@@ -6,14 +6,14 @@ import Posix
 enum KeyCommands {
     static func list(
         _ client: ClusterClient, prefix: String, _ format: OutputFormat, _ consistency: AdminServices.Consistency
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let target = "/v1/keys?prefix=\(PercentEncoding.encode(prefix))\(consistency == .stale ? "&stale" : "")"
         let answer = try client.ask(.get(target))
         switch format {
         case .json: Terminal.write(bytes: answer.body)
         case .table:
             guard let document = try? JSONDecoder().decode(KeysDocument.self, from: Data(answer.body)) else {
-                throw CommandFailure(.failure, "the node's response is not a list of keys")
+                throw CommandError(.failure, "the node's response is not a list of keys")
             }
             var table = TextTable(columns: [.left, .right, .right, .left])
             table.add(["KEY", "REVISION", "BYTES", "CHANGED"].map { .init($0, .heading) })
@@ -27,7 +27,7 @@ enum KeyCommands {
 
     static func get(
         _ client: ClusterClient, _ key: KeyName, _ consistency: AdminServices.Consistency
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let answer = try client.ask(.get("/v1/keys/\(key)\(consistency == .stale ? "?stale" : "")"))
         Terminal.write(bytes: answer.body)
         if let tag = answer.entityTag { Terminal.note("revision \(printable(tag.filter { $0 != "\"" }))") }
@@ -35,27 +35,27 @@ enum KeyCommands {
     }
 
     static func put(
-        _ client: ClusterClient, _ key: KeyName, _ value: KeyValue, _ condition: KeyChange.Condition
-    ) throws(CommandFailure) -> ExitCode {
+        _ client: ClusterClient, _ key: KeyName, _ value: KeyValueSource, _ condition: KeyChange.Condition
+    ) throws(CommandError) -> ExitCode {
         let bytes =
             switch value {
             case .text(let text): Array(text.utf8)
-            case .file(let path): try File.read(path)
+            case .file(let path): try FileIO.read(path)
             }
-        return try change(client, AdminCall.put("/v1/keys/\(key)", bytes), condition) {
+        return try change(client, AdminClientRequest.put("/v1/keys/\(key)", bytes), condition) {
             "\(key) is set; revision \($0)"
         }
     }
 
     static func delete(
         _ client: ClusterClient, _ key: KeyName, _ condition: KeyChange.Condition
-    ) throws(CommandFailure) -> ExitCode {
-        try change(client, AdminCall.delete("/v1/keys/\(key)"), condition) { _ in "\(key) is deleted" }
+    ) throws(CommandError) -> ExitCode {
+        try change(client, AdminClientRequest.delete("/v1/keys/\(key)"), condition) { _ in "\(key) is deleted" }
     }
 
     private static func change(
-        _ client: ClusterClient, _ call: AdminCall, _ condition: KeyChange.Condition, _ report: (UInt64) -> String
-    ) throws(CommandFailure) -> ExitCode {
+        _ client: ClusterClient, _ call: AdminClientRequest, _ condition: KeyChange.Condition, _ report: (UInt64) -> String
+    ) throws(CommandError) -> ExitCode {
         var call = call
         switch condition {
         case .any: break
@@ -65,7 +65,7 @@ enum KeyCommands {
         }
         let answer = try client.ask(call)
         guard let document = try? JSONDecoder().decode(KeyRevisionDocument.self, from: Data(answer.body)) else {
-            throw CommandFailure(.failure, "the node's response has no revision; see `gwnode keys list`")
+            throw CommandError(.failure, "the node's response has no revision; see `gwnode keys list`")
         }
         Terminal.write(report(document.revision) + "\n")
         return .success

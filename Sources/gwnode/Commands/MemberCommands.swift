@@ -5,7 +5,7 @@ import Posix
 enum MemberCommands {
     private static let removalTime = Nanoseconds.seconds(10)
 
-    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandFailure) -> ExitCode {
+    static func list(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let members = try client.status().nodes
         switch format {
         case .json:
@@ -20,7 +20,7 @@ enum MemberCommands {
 
     static func add(
         _ client: ClusterClient, id: UInt64, _ document: NewMemberDocument
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         _ = try client.ask(.put("/v1/members/\(id)", encoded(document)))
         let name = printable(document.name)
         let promise = document.votes ? "becomes a voter once it has started and caught up" : "stays a learner"
@@ -30,7 +30,7 @@ enum MemberCommands {
         return .success
     }
 
-    static func promote(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
+    static func promote(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.put("/v1/members/\(member.id)/vote", []))
         Terminal.write("\(printable(member.name)) (\(member.id)) becomes a voter once it has caught up\n")
@@ -40,16 +40,16 @@ enum MemberCommands {
     /// Removes a node from the cluster and waits until it is no longer a member.
     static func remove(
         _ client: ClusterClient, _ node: String, isConfirmed: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
-        try Consent.obtain(
-            for: "Permanently remove \(member.name)", Consequences.removing(member, from: try client.status()),
+        try ConfirmationPrompt.obtain(
+            for: "Permanently remove \(member.name)", ImpactWarnings.removing(member, from: try client.status()),
             isConfirmed: isConfirmed)
         let name = "\(printable(member.name)) (\(member.id))"
         _ = try client.ask(.delete("/v1/members/\(member.id)"))
         let isOut = try client.wait(removalTime) { status in !status.nodes.contains { $0.id == member.id } }
         guard isOut else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure, "the removal of \(name) has started but is not finished; see `gwnode members list`")
         }
         Terminal.write("\(name) was removed; its process stops, and its id can never be used again\n")
@@ -66,7 +66,7 @@ enum MemberCommands {
 
 enum LeaderCommands {
     /// Transfers leadership and waits until `node` is the leader, or any other node if `node` is nil.
-    static func transfer(_ client: ClusterClient, to node: String?) throws(CommandFailure) -> ExitCode {
+    static func transfer(_ client: ClusterClient, to node: String?) throws(CommandError) -> ExitCode {
         let before = try client.status()
         var target: StatusDocument.Node?
         if let node { target = try client.member(node) }

@@ -8,7 +8,7 @@ enum NodeCommands {
 
     /// Drains a node and waits until it is neither the leader nor the holder of a virtual address, or until no other
     /// node could take over.
-    static func drain(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
+    static func drain(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.put("/v1/members/\(member.id)/drain", []))
         let name = "\(printable(member.name)) (\(member.id))"
@@ -20,7 +20,7 @@ enum NodeCommands {
             return isRelieved || !hasCandidate(status, of: member.id)
         }
         guard isRelieved, let last else {
-            throw CommandFailure(.failure, "\(name) is drained but still leads; see `gwnode status`")
+            throw CommandError(.failure, "\(name) is drained but still leads; see `gwnode status`")
         }
         guard last.leader != member.id else {
             Terminal.write("\(name) is drained, but leads until another healthy voter can take over\n")
@@ -32,7 +32,7 @@ enum NodeCommands {
         return .success
     }
 
-    static func undrain(_ client: ClusterClient, _ node: String) throws(CommandFailure) -> ExitCode {
+    static func undrain(_ client: ClusterClient, _ node: String) throws(CommandError) -> ExitCode {
         let member = try client.member(node)
         _ = try client.ask(.delete("/v1/members/\(member.id)/drain"))
         Terminal.write("\(printable(member.name)) (\(member.id)) is no longer drained\n")

@@ -4,9 +4,9 @@ import Posix
 /// Implements `gwnode explain` and `gwnode route weight`.
 enum RouteCommands {
     static func explain(
-        _ client: ClusterClient, _ request: ExplainedRequest, _ format: OutputFormat,
+        _ client: ClusterClient, _ request: RequestToExplain, _ format: OutputFormat,
         _ consistency: AdminServices.Consistency
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let parameters = [
             ("method", request.method), ("url", request.url), ("client", "\(request.client)"),
             ("headers", request.headers.joined(separator: "\n")),
@@ -22,13 +22,13 @@ enum RouteCommands {
 
     static func setWeight(
         _ client: ClusterClient, _ edit: RouteWeightEdit, ifRevision: Revision?
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let target =
             "/v1/routes/\(PercentEncoding.encode(edit.route))/weights/\(PercentEncoding.encode(edit.upstream))"
         let body = MemberCommands.encoded(RouteWeightDocument(weight: edit.weight))
-        let call = AdminCall.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
+        let call = AdminClientRequest.put(target, body, ifMatch: ifRevision.map { "\"\($0)\"" })
         guard let revision = try client.ask(for: RevisionDocument.self, call).revision else {
-            throw CommandFailure(.failure, "the node's response has no revision; see `gwnode status`")
+            throw CommandError(.failure, "the node's response has no revision; see `gwnode status`")
         }
         Terminal.write(
             printable("\(edit.upstream) has weight \(edit.weight) in \(edit.route), revision \(revision)")

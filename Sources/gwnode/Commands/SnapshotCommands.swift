@@ -6,19 +6,19 @@ import Raft
 enum SnapshotCommands {
     static func save(
         _ client: ClusterClient, to file: String, _ consistency: AdminServices.Consistency
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let answer = try client.ask(.get("/v1/snapshot", [], consistency))
         let archive = try decoded(answer.body, from: "the node's response")
-        if file.hasSuffix("/") { throw CommandFailure(.failure, "\(file) is a directory; name a file in it") }
-        let isPiped = File.isStandardOutput(file)
-        try File.write(answer.body, to: file)
+        if file.hasSuffix("/") { throw CommandError(.failure, "\(file) is a directory; name a file in it") }
+        let isPiped = FileIO.isStandardOutput(file)
+        try FileIO.write(answer.body, to: file)
         let line = "\(isPiped ? "standard output" : printable(file)): \(summary(of: archive))"
         // If the backup goes to standard output, the summary must go to standard error.
         if isPiped { Terminal.note(line) } else { Terminal.write(line + "\n") }
         return .success
     }
 
-    static func show(_ file: String) throws(CommandFailure) -> ExitCode {
+    static func show(_ file: String) throws(CommandError) -> ExitCode {
         let archive = try read(file)
         let state = try replicatedState(of: archive, file)
         var table = TextTable(columns: [.left, .left])
@@ -36,12 +36,12 @@ enum SnapshotCommands {
 
     static func restore(
         _ file: String, configPath: String, token: String?, isConfirmed: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let archive = try read(file)
         var state = try replicatedState(of: archive, file)
         let node = try StoppedNode(configPath: configPath)
         guard archive.cluster == node.configuration.cluster else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure,
                 "\(file) belongs to cluster '\(archive.cluster)', but \(configPath) to '\(node.configuration.cluster)'; "
                     + "use a backup and a node file of the same cluster")
@@ -51,13 +51,13 @@ enum SnapshotCommands {
         let incarnation = ClusterIncarnation(token: token, stateChecksum: archive.checksum, members: voters)
         try node.expectEmptyDirectory()
         guard isConfirmed else {
-            throw CommandFailure(
+            throw CommandError(
                 .failure,
                 "would restore \(summary(of: archive)) into \(node.directory). Later changes "
                     + "are lost, and nodes with older data must never run again. Add --yes to confirm")
         }
         state.beginAgain(with: voters)
-        let snapshot = Snapshot(
+        let snapshot = RaftSnapshot(
             index: max(archive.index, LogIndex(1)), term: max(archive.term, Term(1)),
             membership: Membership(voters: voters), state: state.encoded())
         try node.restore(snapshot, cluster: incarnation)
@@ -70,21 +70,21 @@ enum SnapshotCommands {
         return .success
     }
 
-    private static func read(_ file: String) throws(CommandFailure) -> SnapshotArchive {
-        try decoded(try File.read(file, limit: SnapshotArchive.byteLimit), from: file)
+    private static func read(_ file: String) throws(CommandError) -> SnapshotArchive {
+        try decoded(try FileIO.read(file, limit: SnapshotArchive.byteLimit), from: file)
     }
 
-    private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandFailure) -> SnapshotArchive {
-        do throws(SnapshotArchive.Fault) { return try SnapshotArchive(decoding: bytes) } catch {
-            throw CommandFailure(.failure, "\(source): \(error)")
+    private static func decoded(_ bytes: [UInt8], from source: String) throws(CommandError) -> SnapshotArchive {
+        do throws(SnapshotArchive.ArchiveError) { return try SnapshotArchive(decoding: bytes) } catch {
+            throw CommandError(.failure, "\(source): \(error)")
         }
     }
 
     private static func replicatedState(
         of archive: SnapshotArchive, _ file: String
-    ) throws(CommandFailure) -> ReplicatedState {
-        do throws(SnapshotArchive.Fault) { return try archive.replicatedState() } catch {
-            throw CommandFailure(.failure, "\(file): \(error)")
+    ) throws(CommandError) -> ReplicatedState {
+        do throws(SnapshotArchive.ArchiveError) { return try archive.replicatedState() } catch {
+            throw CommandError(.failure, "\(file): \(error)")
         }
     }
 

@@ -7,10 +7,10 @@ enum StatusCommand {
     static func run(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, watch: Bool,
         wide: Bool
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         guard watch else { return try show(client, format, consistency, wide: wide) }
         while true {
-            do throws(CommandFailure) {
+            do throws(CommandError) {
                 _ = try show(client, format, consistency, wide: wide, startOver: Terminal.isPerson)
             } catch {
                 guard error.code == .unreachable else { throw error }
@@ -23,7 +23,7 @@ enum StatusCommand {
     private static func show(
         _ client: ClusterClient, _ format: OutputFormat, _ consistency: AdminServices.Consistency, wide: Bool,
         startOver: Bool = false
-    ) throws(CommandFailure) -> ExitCode {
+    ) throws(CommandError) -> ExitCode {
         let status = try client.status(consistency)
         let text =
             switch format {
@@ -31,6 +31,6 @@ enum StatusCommand {
             case .table: StatusReport.text(status, coloured: Terminal.isColoured, wide: wide)
             }
         Terminal.write(startOver ? Terminal.startOver + text : text)
-        return StatusVerdict(status).code
+        return ClusterHealth(status).code
     }
 }

@@ -12,23 +12,23 @@ struct StoppedNode: Sendable {
 
     var directory: String { configuration.dataDirectory }
 
-    init(configPath: String) throws(CommandFailure) {
-        let bytes = try File.readConfiguration(configPath, as: .node)
+    init(configPath: String) throws(CommandError) {
+        let bytes = try FileIO.readConfiguration(configPath, as: .node)
         do throws(ConfigurationProblems) {
             configuration = try NodeConfiguration.read(bytes, file: configPath)
         } catch {
-            throw CommandFailure(.failure, lines: error.problems.map(\.description))
+            throw CommandError(.failure, lines: error.problems.map(\.description))
         }
     }
 
-    func expectEmptyDirectory() throws(CommandFailure) {
+    func expectEmptyDirectory() throws(CommandError) {
         guard access(directory, F_OK) == 0 else { return }
         try Self.explaining { () throws(StorageError) in
             try NodeStorage.expectEmpty(directory, disk)
         }
     }
 
-    func restore(_ snapshot: Snapshot, cluster: ClusterIncarnation) throws(CommandFailure) {
+    func restore(_ snapshot: RaftSnapshot, cluster: ClusterIncarnation) throws(CommandError) {
         try becomeOwner()
         try Self.explaining { () throws(StorageError) in
             do throws(SystemError) { try makeDirectories(directory) } catch { throw .system(error) }
@@ -41,8 +41,8 @@ struct StoppedNode: Sendable {
     /// Recovers the node's storage and passes its contents to `body`. If `body` returns a change, the node becomes a
     /// single-member cluster; nil leaves the storage unchanged.
     func standAlone(
-        _ body: (NodeStorage<FileSystem>.Recovered) throws(CommandFailure) -> StandAlone?
-    ) throws(CommandFailure) {
+        _ body: (NodeStorage<FileSystem>.Recovered) throws(CommandError) -> ForcedClusterChange?
+    ) throws(CommandError) {
         try becomeOwner()
         let lock = try Self.explaining { () throws(StorageError) in try DirectoryLock(directory: directory) }
         var recovered = NodeStorage<FileSystem>.Recovered()
@@ -59,7 +59,7 @@ struct StoppedNode: Sendable {
         withExtendedLifetime(lock) {}
     }
 
-    struct StandAlone {
+    struct ForcedClusterChange {
         var commands: [[UInt8]]
         var cluster: ClusterIncarnation
     }
@@ -72,19 +72,19 @@ struct StoppedNode: Sendable {
 
     /// When running as root, switches to the user that owns the data directory. The switch is permanent, which is fine
     /// because the process exits after one command.
-    private func becomeOwner() throws(CommandFailure) {
+    private func becomeOwner() throws(CommandError) {
         var status = stat()
         guard geteuid() == 0, stat(directory, &status) == 0, status.st_uid != 0 else { return }
         guard setgroups(0, nil) == 0, setgid(status.st_gid) == 0, setuid(status.st_uid) == 0 else {
             let reason = SystemError.message(for: errno)
-            throw CommandFailure(
+            throw CommandError(
                 .failure, "cannot become the owner of \(directory): \(reason); run this command as that user")
         }
     }
 
     private static func explaining<Value: ~Copyable>(
         _ body: () throws(StorageError) -> Value
-    ) throws(CommandFailure) -> Value {
-        do throws(StorageError) { return try body() } catch { throw CommandFailure(.failure, error.description) }
+    ) throws(CommandError) -> Value {
+        do throws(StorageError) { return try body() } catch { throw CommandError(.failure, error.description) }
     }
 }

@@ -8,12 +8,12 @@ enum TopCommand {
 
     /// Redraws the live statistics every second. Prints a single sample instead if `once` is set, the format is JSON,
     /// or standard output is not a terminal.
-    static func run(_ client: ClusterClient, _ format: OutputFormat, once: Bool) throws(CommandFailure) -> ExitCode {
+    static func run(_ client: ClusterClient, _ format: OutputFormat, once: Bool) throws(CommandError) -> ExitCode {
         guard !once, format == .table, Terminal.isPerson else { return try show(client, format) }
         let signals: SignalDescriptor
         do throws(SystemError) {
             signals = try SignalDescriptor([SIGINT, SIGTERM, SIGHUP, SIGWINCH])
-        } catch { throw CommandFailure(.failure, "\(error); \(error.cure)") }
+        } catch { throw CommandError(.failure, "\(error); \(error.cure)") }
         Terminal.write(Terminal.enterScreen)
         defer { Terminal.write(Terminal.leaveScreen) }
         while true {
@@ -25,7 +25,7 @@ enum TopCommand {
         }
     }
 
-    private static func show(_ client: ClusterClient, _ format: OutputFormat) throws(CommandFailure) -> ExitCode {
+    private static func show(_ client: ClusterClient, _ format: OutputFormat) throws(CommandError) -> ExitCode {
         let live = try ask(client)
         switch format {
         case .json: Terminal.write(bytes: AdminResponse.json(live).body)
@@ -38,14 +38,14 @@ enum TopCommand {
     private static func draw(_ client: ClusterClient) {
         let size = Terminal.size
         let lines: [String]
-        do throws(CommandFailure) {
+        do throws(CommandError) {
             lines = TopReport.lines(
                 try ask(client), coloured: Terminal.isColoured, rows: size?.rows, columns: size?.columns)
         } catch { lines = error.lines }
         Terminal.write(Terminal.startOver + lines.joined(separator: "\r\n"))
     }
 
-    private static func ask(_ client: ClusterClient) throws(CommandFailure) -> LiveDocument {
+    private static func ask(_ client: ClusterClient) throws(CommandError) -> LiveDocument {
         try client.ask(for: LiveDocument.self, .get("/v1/live"))
     }
 }

@@ -2,7 +2,7 @@ import Gateway
 import Posix
 
 enum UpgradeCommand {
-    static func run(_ client: ClusterClient) throws(CommandFailure) -> ExitCode {
+    static func run(_ client: ClusterClient) throws(CommandError) -> ExitCode {
         let node = try client.ask(for: NodeDocument.self, .get("/v1/node"))
         Terminal.note(
             "\(printable(node.name)) (\(node.id)), process \(node.pid), runs version \(node.version)")

@@ -49,7 +49,7 @@ package struct DemoLayout {
 
     /// Writes the demo's configuration files. Files of an earlier demo in the same directory are overwritten, but its
     /// data is kept.
-    func writeFiles() throws(DemoFailure) {
+    func writeFiles() throws(DemoError) {
         do throws(SystemError) {
             try makeDirectories(directory)
             try replaceFile("\(directory)/gateway.json5", with: Array(gatewayFile.utf8), mode: 0o644)
@@ -57,12 +57,12 @@ package struct DemoLayout {
                 try replaceFile(configuration(node), with: Array(nodeFile(node).utf8), mode: 0o644)
             }
         } catch {
-            throw DemoFailure("\(error); \(error.cure)")
+            throw DemoError("\(error); \(error.cure)")
         }
     }
 }
 
-struct DemoFailure: Error, CustomStringConvertible {
+struct DemoError: Error, CustomStringConvertible {
     let description: String
     init(_ description: String) { self.description = description }
 }

@@ -4,7 +4,7 @@ import Posix
 
 /// Starts, supervises and stops the demo's three nodes and three sample backends.
 struct DemoProcesses {
-    private struct Member {
+    private struct SupervisedProcess {
         let title: String
         let arguments: [String]
         let log: String
@@ -21,7 +21,7 @@ struct DemoProcesses {
 
     let layout: DemoLayout
     private let binary: String
-    private var members: [Member] = []
+    private var members: [SupervisedProcess] = []
     private var nextLook = Instant.zero
 
     init(layout: DemoLayout, binary: String) {
@@ -29,7 +29,7 @@ struct DemoProcesses {
         self.binary = binary
     }
 
-    mutating func startAll() throws(DemoFailure) {
+    mutating func startAll() throws(DemoError) {
         for number in 1...DemoLayout.backendCount {
             try start("b\(number)", backendArguments(number), logs: "\(layout.directory)/b\(number).log")
         }
@@ -82,7 +82,7 @@ struct DemoProcesses {
                 members[index].absentSince = now
             } else if now - since >= Self.pause {
                 let (title, member) = (members[index].title, members[index])
-                do throws(DemoFailure) {
+                do throws(DemoError) {
                     members[index] = try made(title, member.arguments, log: member.log)
                     lines.append("restarted: \(title) (pid \(members[index].process.pid))")
                 } catch {
@@ -111,20 +111,20 @@ struct DemoProcesses {
         }
     }
 
-    private mutating func start(_ title: String, _ arguments: [String], logs path: String) throws(DemoFailure) {
+    private mutating func start(_ title: String, _ arguments: [String], logs path: String) throws(DemoError) {
         members.append(try made(title, arguments, log: path))
     }
 
-    private func made(_ title: String, _ arguments: [String], log path: String) throws(DemoFailure) -> Member {
+    private func made(_ title: String, _ arguments: [String], log path: String) throws(DemoError) -> SupervisedProcess {
         let raw = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o644)
-        guard raw >= 0 else { throw DemoFailure("\(SystemError("open", path))") }
+        guard raw >= 0 else { throw DemoError("\(SystemError("open", path))") }
         let output = FileDescriptor(owning: raw)
         do throws(SystemError) {
-            return Member(
+            return SupervisedProcess(
                 title: title, arguments: arguments, log: path,
                 process: try ChildProcess(binary, arguments, output: output.raw))
         } catch {
-            throw DemoFailure("\(error)")
+            throw DemoError("\(error)")
         }
     }
 

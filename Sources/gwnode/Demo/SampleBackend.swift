@@ -7,13 +7,13 @@ import Posix
 /// `X-Backend`. It is single-threaded, supports keep-alive and pipelining, and discards request bodies.
 enum SampleBackend {
     /// Serves requests until the process is terminated.
-    static func serve(on address: SocketAddress, name: String) throws(CommandFailure) -> ExitCode {
+    static func serve(on address: SocketAddress, name: String) throws(CommandError) -> ExitCode {
         ignoreBrokenPipes()
         do throws(SystemError) {
             var server = try Server(address: address, name: name)
             try server.run()
         } catch {
-            throw CommandFailure(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.cure)")
         }
     }
 

@@ -2,12 +2,12 @@ import Posix
 
 /// Formats the results of a drill's rounds for the terminal.
 package struct DrillReport: Sendable {
-    package private(set) var rounds: [DrillRound] = []
+    package private(set) var rounds: [DrillRoundResult] = []
 
     package init() {}
 
     /// Adds the result of a round. Only successful rounds are recorded.
-    package mutating func add(_ round: DrillRound) { rounds.append(round) }
+    package mutating func add(_ round: DrillRoundResult) { rounds.append(round) }
 
     private static let headings = ["DETECTION", "ELECTION", "ADDRESS", "FIRST ANSWER", "LOST"]
 
@@ -16,7 +16,7 @@ package struct DrillReport: Sendable {
         (["ROUND".padded(to: 6)] + headings.map { $0.leftPadded(to: columnWidth) } + ["  LEADER"]).joined()
     private static let columnWidth = 14
 
-    package static func line(_ number: Int, _ round: DrillRound, leaders: String) -> String {
+    package static func line(_ number: Int, _ round: DrillRoundResult, leaders: String) -> String {
         (["\(number)".padded(to: 6)] + cells(round).map { $0.leftPadded(to: columnWidth) } + ["  \(leaders)"]).joined()
     }
 
@@ -27,8 +27,8 @@ package struct DrillReport: Sendable {
         let lost = rounds.reduce(0) { $0 + $1.lost }
         guard !rounds.isEmpty else { return ["no round succeeded"] }
         var lines = ["", "\(count), \(counted(lost, "request")) lost"]
-        for (name, pick) in [("minimum", \DrillDistribution.minimum), ("median", \.median), ("maximum", \.maximum)] {
-            let cells = figures.map { figure in DrillDistribution(figure).map { Self.milliseconds($0[keyPath: pick]) } }
+        for (name, pick) in [("minimum", \DrillTimeStats.minimum), ("median", \.median), ("maximum", \.maximum)] {
+            let cells = figures.map { figure in DrillTimeStats(figure).map { Self.milliseconds($0[keyPath: pick]) } }
             lines.append(
                 name.padded(to: 8) + cells.map { ($0 ?? "-").leftPadded(to: Self.columnWidth) }.joined().dropFirst(2))
         }
@@ -43,7 +43,7 @@ package struct DrillReport: Sendable {
         ]
     }
 
-    private static func cells(_ round: DrillRound) -> [String] {
+    private static func cells(_ round: DrillRoundResult) -> [String] {
         [round.detection, round.election, round.address, round.firstAnswer].map { $0.map(milliseconds) ?? "-" }
             + ["\(round.lost)"]
     }
@@ -54,7 +54,7 @@ package struct DrillReport: Sendable {
     }
 }
 
-package struct DrillDistribution: Sendable {
+package struct DrillTimeStats: Sendable {
     package var minimum: Nanoseconds
     /// The median. For an even number of values, this is the lower of the two middle values.
     package var median: Nanoseconds

@@ -18,7 +18,7 @@ package struct DrillTimeline: Sendable {
     }
 
     /// One node's view of the cluster at one instant.
-    package struct Sighting: Sendable {
+    package struct StatusSample: Sendable {
         package var at: Instant
         package var term: UInt64
         package var leader: UInt64?
@@ -59,7 +59,7 @@ package struct DrillTimeline: Sendable {
         self.term = term
     }
 
-    package mutating func note(_ sighting: Sighting) {
+    package mutating func note(_ sighting: StatusSample) {
         guard sighting.at >= began else { return }
         isWatched = true
         guard sighting.leader != leader || sighting.term > term else { return }
@@ -99,15 +99,15 @@ package struct DrillTimeline: Sendable {
     }
 
     /// The round's measurements so far.
-    package var round: DrillRound {
-        DrillRound(
+    package var round: DrillRoundResult {
+        DrillRoundResult(
             detection: detected.map { $0 - began }, election: elected.map { $0 - began },
             address: moved.map { $0 - began }, firstAnswer: firstAnswer.map { $0 - began }, lost: lost)
     }
 }
 
 /// The measurements of one drill round, as durations since the fault. A value is nil if the event was not observed.
-package struct DrillRound: Equatable, Sendable {
+package struct DrillRoundResult: Equatable, Sendable {
     /// The time until another node noticed that the leader was gone.
     package var detection: Nanoseconds?
     /// The time until another node became the leader.

@@ -14,7 +14,7 @@ package enum HistoryReport {
     }
 }
 
-package enum DifferenceReport {
+package enum DiffFormatter {
     /// Returns the diff unchanged if standard output is not a terminal, so that `patch` can read it. For a terminal,
     /// escapes control characters and adds colors.
     package static func text(_ difference: String) -> String {

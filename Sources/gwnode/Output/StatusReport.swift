@@ -8,7 +8,7 @@ package enum StatusReport {
 
     package static func text(_ status: StatusDocument, coloured: Bool, wide: Bool = false) -> String {
         let limit = wide ? Int.max : width
-        let verdict = StatusVerdict(status)
+        let verdict = ClusterHealth(status)
         var lines = ProblemReport.lines(verdict.problems, coloured: coloured, limit: limit)
         if !lines.isEmpty { lines.append("") }
         lines += wrapped(headline(status), to: limit)
@@ -34,7 +34,7 @@ package enum StatusReport {
         return lines.map { $0 + "\n" }.joined()
     }
 
-    private static func conclusion(_ verdict: StatusVerdict, coloured: Bool) -> String {
+    private static func conclusion(_ verdict: ClusterHealth, coloured: Bool) -> String {
         let count = verdict.problems.count
         let isHealthy = verdict.condition == .healthy
         var text = isHealthy ? "healthy" : ""
@@ -111,7 +111,7 @@ package enum StatusReport {
                 let count = name.addresses.count
                 let age = name.ageSeconds.map { "answered \($0) s ago" } ?? "no answer yet"
                 let text =
-                    "\(BackendNameKey(upstream: upstream.name, name: name.name)): \(counted(count, "address", plural: "addresses")), \(age)"
+                    "\(BackendDNSNameKey(upstream: upstream.name, name: name.name)): \(counted(count, "address", plural: "addresses")), \(age)"
                     + (name.problem.map { "; \($0)" } ?? "")
                 let isBad = coloured && name.problem != nil
                 return wrapped(text, to: limit).map { isBad ? Terminal.Style.bad.applied(to: $0) : $0 }

@@ -15,36 +15,36 @@ enum ProxyCommand {
     ///   removed at exit.
     static func run(
         listen: SocketAddress, to targets: [HostPort], directory: String?, prints: Bool
-    ) throws(CommandFailure) -> ExitCode {
-        let plan = ProxyPlan(
-            listen: listen, backends: ProxyAddresses.backends(targets),
-            admin: try ProxyAddresses.freeLocal(preferring: 8091), raft: try ProxyAddresses.freeLocal(preferring: 8101))
+    ) throws(CommandError) -> ExitCode {
+        let plan = ProxyCommandConfiguration(
+            listen: listen, backends: ProxyCommandPreflight.backends(targets),
+            admin: try ProxyCommandPreflight.freeLocal(preferring: 8091), raft: try ProxyCommandPreflight.freeLocal(preferring: 8101))
         if prints {
             Terminal.write(
-                "// \(ProxyPlan.nodeName)\n\(plan.nodeFile)\n// \(ProxyPlan.gatewayName)\n\(plan.gatewayFile)")
+                "// \(ProxyCommandConfiguration.nodeName)\n\(plan.nodeFile)\n// \(ProxyCommandConfiguration.gatewayName)\n\(plan.gatewayFile)")
             return .success
         }
-        try ProxyAddresses.expectFree(listen)
+        try ProxyCommandPreflight.expectFree(listen)
         let folder = try place(directory)
         defer { if directory == nil { TemporaryDirectory.remove(folder) } }
-        let path = "\(folder)/\(ProxyPlan.nodeName)"
-        try File.write(Array(plan.nodeFile.utf8), to: path, mode: 0o644)
-        try File.write(Array(plan.gatewayFile.utf8), to: "\(folder)/\(ProxyPlan.gatewayName)", mode: 0o644)
+        let path = "\(folder)/\(ProxyCommandConfiguration.nodeName)"
+        try FileIO.write(Array(plan.nodeFile.utf8), to: path, mode: 0o644)
+        try FileIO.write(Array(plan.gatewayFile.utf8), to: "\(folder)/\(ProxyCommandConfiguration.gatewayName)", mode: 0o644)
         defer { Log.flush() }
-        do throws(StartFailure) { try serve(plan, path: path, directory: directory) } catch {
-            throw CommandFailure(.failure, lines: error.description.split(separator: "\n").map(String.init))
+        do throws(StartupError) { try serve(plan, path: path, directory: directory) } catch {
+            throw CommandError(.failure, lines: error.description.split(separator: "\n").map(String.init))
         }
         return .success
     }
 
     /// Creates the working directory. Throws if it already contains configuration files, because the user may have
     /// edited them.
-    private static func place(_ directory: String?) throws(CommandFailure) -> String {
-        for name in [ProxyPlan.nodeName, ProxyPlan.gatewayName] {
+    private static func place(_ directory: String?) throws(CommandError) -> String {
+        for name in [ProxyCommandConfiguration.nodeName, ProxyCommandConfiguration.gatewayName] {
             guard let directory, access("\(directory)/\(name)", F_OK) == 0 else { continue }
-            throw CommandFailure(
+            throw CommandError(
                 .failure,
-                "\(directory)/\(name) already exists; start it with `gwnode run --config \(directory)/\(ProxyPlan.nodeName)`, "
+                "\(directory)/\(name) already exists; start it with `gwnode run --config \(directory)/\(ProxyCommandConfiguration.nodeName)`, "
                     + "or use another --directory")
         }
         do throws(SystemError) {
@@ -52,18 +52,18 @@ enum ProxyCommand {
             try makeDirectories(directory)
             return directory
         } catch {
-            throw CommandFailure(.failure, "\(error); \(error.cure)")
+            throw CommandError(.failure, "\(error); \(error.cure)")
         }
     }
 
-    private static func serve(_ plan: ProxyPlan, path: String, directory: String?) throws(StartFailure) {
+    private static func serve(_ plan: ProxyCommandConfiguration, path: String, directory: String?) throws(StartupError) {
         // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
         // receives them.
-        let signals = try StartFailure.wrap { () throws(SystemError) in
+        let signals = try StartupError.wrap { () throws(SystemError) in
             try SignalDescriptor([SIGINT, SIGTERM, SIGHUP])
         }
         ignoreBrokenPipes()
-        let (configuration, seed) = try Run.prepare(path)
+        let (configuration, seed) = try RunCommand.prepare(path)
         // A node's startup and shutdown messages are meant for operators and would only be noise here.
         Log.setLevel(.error)
         let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: nil)
@@ -72,18 +72,18 @@ enum ProxyCommand {
             node.stop(finishingWithin: endLimit)
         }
         let deadline = Instant.now() + startLimit
-        while ProxyAddresses.obstacle(to: plan.client) != nil {
-            if Instant.now() > deadline { throw StartFailure("no connection to \(plan.client) after \(startLimit)") }
+        while ProxyCommandPreflight.obstacle(to: plan.client) != nil {
+            if Instant.now() > deadline { throw StartupError("no connection to \(plan.client) after \(startLimit)") }
             if signals.arrives(withinMilliseconds: 5) { return }
         }
-        Terminal.write(ProxyText.introduction(plan, directory: directory))
+        Terminal.write(ProxyCommandMessages.introduction(plan, directory: directory))
         for backend in plan.backends {
-            if let obstacle = ProxyAddresses.obstacle(to: backend) {
-                Terminal.note(ProxyText.absence(backend, obstacle))
+            if let obstacle = ProxyCommandPreflight.obstacle(to: backend) {
+                Terminal.note(ProxyCommandMessages.absence(backend, obstacle))
             }
         }
         while !signals.arrives(withinMilliseconds: 1000) {
-            if let reason = node.failureReason { throw StartFailure("\(reason)") }
+            if let reason = node.failureReason { throw StartupError("\(reason)") }
             // The initial health checks are over by now, so further log messages report real changes.
             Log.setLevel(configuration.logLevel)
         }

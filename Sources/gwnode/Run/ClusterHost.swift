@@ -7,25 +7,25 @@ import VirtualIP
 /// The application that runs on Raft in this process: the replicated state machine and the virtual addresses. Confined
 /// to the consensus thread; other threads read the `ClusterView` that each turn publishes.
 final class ClusterHost: ConsensusHost {
-    private(set) var log = AppliedLog()
+    private(set) var log = ReplicatedStateMachine()
     /// The state after applying the entire log, including entries that may be uncommitted. Set only while the commit
     /// index is unknown after a restart.
-    private(set) var presumed: AppliedLog?
+    private(set) var presumed: ReplicatedStateMachine?
     private var served = ServedState<ClusterState>()
-    private var staleness: StalenessWatch
-    private let virtualIP: any AddressKeeper
-    private let noticeKey: NoticeKey
+    private var staleness: StaleStateDetector
+    private let virtualIP: any AddressController
+    private let noticeKey: NoticeSigningKey
     private let view: SharedClusterView
-    private var sightings: [NodeID: StatusSources.Sighting] = [:]
+    private var sightings: [NodeID: StatusSources.LastReport] = [:]
     /// The latest report extension received from each other node.
-    private var supplements: [NodeID: NodeSupplement] = [:]
+    private var supplements: [NodeID: ReportExtension] = [:]
     private var clusterHasChanged = true
     private var isShuttingDown = false
     /// The term of a surrendered lease whose addresses are not yet confirmed to be off this machine.
     private var surrendered: Term?
     /// A leadership transfer request that was applied in this turn, with the term of its log entry.
-    private var wantedMove: (move: LeadershipMove, term: Term)?
-    private var spreading = Spreading()
+    private var wantedMove: (move: LeadershipTransferRequest, term: Term)?
+    private var spreading = AddressSpreader()
     /// The share of the virtual addresses that the lease covers, as of the last turn.
     private var share = AddressShare.all
     /// False once it is known that this node has no virtual address to hold.
@@ -41,23 +41,23 @@ final class ClusterHost: ConsensusHost {
     var eligibility = LeaderEligibility()
     /// The nodes that should lead only as a last resort, as last passed to Raft.
     private var spared: Set<NodeID> = []
-    private let supplement: OwnSupplement
+    private let supplement: LocalReportExtension
     /// The problems that Raft reported in the last turn.
-    private var complaints: [Complaint] = []
+    private var complaints: [ConsensusProblem] = []
     private let node: RaftNode<ClusterHost>
     private let mover: AddressMover
     /// The connection migration service. Nil if migration is disabled or unsupported.
     private let migration: ConnectionMigration?
-    private let limits: LimitKeeper
+    private let limits: RateLimitController
     private let encryptionKeys: EncryptionKeyInbox
-    private let tokenKeys: KeyFetcher
+    private let tokenKeys: JWKSFetcher
 
     init(
-        on node: RaftNode<ClusterHost>, virtualIP: any AddressKeeper, noticeKey: NoticeKey, view: SharedClusterView,
-        supplement: OwnSupplement, mover: AddressMover, migration: ConnectionMigration?, limits: LimitKeeper,
-        encryptionKeys: EncryptionKeyInbox, tokenKeys: KeyFetcher, timing: Timing
+        on node: RaftNode<ClusterHost>, virtualIP: any AddressController, noticeKey: NoticeSigningKey, view: SharedClusterView,
+        supplement: LocalReportExtension, mover: AddressMover, migration: ConnectionMigration?, limits: RateLimitController,
+        encryptionKeys: EncryptionKeyInbox, tokenKeys: JWKSFetcher, timing: RaftTiming
     ) {
-        staleness = StalenessWatch(timing)
+        staleness = StaleStateDetector(timing)
         self.node = node
         self.mover = mover
         self.migration = migration
@@ -74,13 +74,13 @@ final class ClusterHost: ConsensusHost {
     var state: ReplicatedState { log.state }
     var lastDurableChange: LogIndex { log.lastDurableChange }
 
-    static func check(_ command: [UInt8]) throws(DecodingFault) { _ = try ReplicatedState.Change(decoding: command) }
+    static func check(_ command: [UInt8]) throws(BinaryDecodingError) { _ = try ReplicatedState.Change(decoding: command) }
 
-    func apply(_ bytes: [UInt8], at position: LogPosition) throws(UnreadableEntry) -> Outcome {
-        let command: Command?
+    func apply(_ bytes: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> CommandOutcome {
+        let command: ClusterCommand?
         let outcome: Outcome
-        do throws(DecodingFault) { (command, outcome) = try log.apply(bytes, at: position) } catch {
-            throw UnreadableEntry("\(error)")
+        do throws(BinaryDecodingError) { (command, outcome) = try log.apply(bytes, at: position) } catch {
+            throw UnreadableEntryError("\(error)")
         }
         if command != nil { clusterHasChanged = true }
         if case .moveLeadership(let move) = command { wantedMove = (move, position.term) }
@@ -90,7 +90,7 @@ final class ClusterHost: ConsensusHost {
         return outcome
     }
 
-    func presumeCommitted(_ entries: [Entry]) {
+    func presumeCommitted(_ entries: [LogEntry]) {
         var whole = log
         // The error can be ignored here: an entry from a newer version stops the node as soon as it is known to be
         // committed.
@@ -102,17 +102,17 @@ final class ClusterHost: ConsensusHost {
 
     func snapshotEncoder() -> SnapshotEncoder {
         let state = state
-        return { () throws(DecodingFault) in try state.checkedEncoding() }
+        return { () throws(BinaryDecodingError) in try state.checkedEncoding() }
     }
 
-    func restore(_ bytes: [UInt8], through index: LogIndex) throws(RestoreFailure) {
-        do throws(DecodingFault) { log = try AppliedLog(snapshot: bytes, through: index) } catch {
-            throw RestoreFailure("\(error)")
+    func restore(_ bytes: [UInt8], through index: LogIndex) throws(SnapshotRestoreError) {
+        do throws(BinaryDecodingError) { log = try ReplicatedStateMachine(snapshot: bytes, through: index) } catch {
+            throw SnapshotRestoreError("\(error)")
         }
         clusterHasChanged = true
     }
 
-    func turn(_ turn: TurnView) -> HostTurn {
+    func turn(_ turn: HostTurnContext) -> HostTurnResult {
         if turn.complaints != complaints { tell(turn.complaints) }
         updateServedState(turn.raft, at: turn.now)
         let plan = spreading.turn(conditions(turn))
@@ -120,9 +120,9 @@ final class ClusterHost: ConsensusHost {
         let deadline = keepAddresses(by: plan.lease, at: turn.now)
         for var change in plan.changes {
             change.at = .now()
-            node.propose(Command.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
+            node.propose(ClusterCommand.changeLoan(change).encoded(), timeout: Self.loanTimeout) { _ in }
         }
-        let departure = Departure(plan.departing.intersection(virtualIP.held), to: plan.nextHolder)
+        let departure = AddressDeparture(plan.departing.intersection(virtualIP.held), to: plan.nextHolder)
         if mover.departures.want(departure, held: virtualIP.held) { mover.clearDepartures() }
         confirmSurrender()
         moveLeadership(turn.raft)
@@ -140,14 +140,14 @@ final class ClusterHost: ConsensusHost {
                 rebuilt: mover.workers.rebuilt, sightings: sightings),
             stateHasChanged: clusterHasChanged)
         clusterHasChanged = false
-        return HostTurn(
+        return HostTurnResult(
             deadline: min(deadline, plan.deadline), lent: plan.lent, long: plan.long, wish: plan.wish,
             // If no address is or can be lent, only this node's own lease changes from turn to turn.
             isSettled: surrendered == nil && plan.wish == nil && plan.lease == turn.raft.lease,
             needsLease: needsLease)
     }
 
-    private func updateServedState(_ raft: Status, at now: Instant) {
+    private func updateServedState(_ raft: RaftCoreStatus, at now: Instant) {
         if !raft.isReplaying { presumed = nil }
         let hasCaughtUp = served.follow(
             state.cluster, lastChange: lastDurableChange, recordedCommit: raft.recordedCommit,
@@ -188,19 +188,19 @@ final class ClusterHost: ConsensusHost {
     private static let unablePause = Nanoseconds.seconds(5)
     private static let loanTimeout = Nanoseconds.seconds(1)
 
-    private func tell(_ complaints: [Complaint]) {
+    private func tell(_ complaints: [ConsensusProblem]) {
         self.complaints = complaints
         let problems = complaints.map {
             Problem(
                 $0.subject, $0.isPressing ? .degraded : .warning, what: $0.what, effect: $0.effect, command: $0.command,
                 since: .now())
         }
-        supplement.change { $0.problems.replace(Complaint.prefix, with: problems) }
+        supplement.change { $0.problems.replace(ConsensusProblem.prefix, with: problems) }
     }
 
-    private func conditions(_ turn: TurnView) -> Spreading.Conditions {
+    private func conditions(_ turn: HostTurnContext) -> AddressSpreader.Conditions {
         let configuration = state.cluster.configuration
-        return Spreading.Conditions(
+        return AddressSpreader.Conditions(
             now: turn.now, raft: turn.raft, addresses: configuration?.virtualAddresses ?? [],
             isSpread: configuration?.spreadsAddresses ?? false, loans: state.cluster.loans.all,
             drained: avoided, barred: eligibility.outdated, occupied: virtualIP.occupied,
@@ -210,7 +210,7 @@ final class ClusterHost: ConsensusHost {
             pauses: pauses)
     }
 
-    private func spareLastResorts(_ raft: Status) {
+    private func spareLastResorts(_ raft: RaftCoreStatus) {
         let leader = raft.leader ?? state.cluster.leader?.node
         let nodes = eligibility.lastResorts(
             avoiding: avoided, successors: raft.membership.voters.filter { $0 != leader })
@@ -230,7 +230,7 @@ final class ClusterHost: ConsensusHost {
 
     /// Executes a pending leadership transfer request, but only on the leader of the request's term. A request that is
     /// replayed after a restart, or applied by a later leader, is obsolete.
-    private func moveLeadership(_ raft: Status) {
+    private func moveLeadership(_ raft: RaftCoreStatus) {
         guard let (move, term) = wantedMove else { return }
         wantedMove = nil
         guard raft.role == .leader, raft.term == term, move.target != raft.id else { return }
@@ -256,10 +256,10 @@ final class ClusterHost: ConsensusHost {
     }
 
     func received(info: [UInt8], from node: NodeID, at now: Instant) {
-        do throws(DecodingFault) {
+        do throws(BinaryDecodingError) {
             let earlier = sightings[node]
             let report = try NodeReport(decoding: info)
-            sightings[node] = StatusSources.Sighting(
+            sightings[node] = StatusSources.LastReport(
                 report: report, at: now, after: earlier, supplement: supplements[node])
             if earlier?.report.role != report.role || earlier?.report.heldAddresses != report.heldAddresses {
                 clusterHasChanged = true
@@ -270,16 +270,16 @@ final class ClusterHost: ConsensusHost {
     }
 
     func received(note: [UInt8], from node: NodeID) {
-        do throws(DecodingFault) {
-            switch NoteKind(of: note) {
+        do throws(BinaryDecodingError) {
+            switch PeerMessageKind(of: note) {
             case .limits: limits.received(note, from: node)
             case .issuerKeys: tokenKeys.received(note, from: node)
             case .encryptionKey: encryptionKeys.received(note, from: node)
             case .supplement:
-                let supplement = try NodeSupplement(decoding: note)
+                let supplement = try ReportExtension(decoding: note)
                 supplements[node] = supplement
                 if sightings[node]?.report.pid == supplement.pid { sightings[node]?.supplement = supplement }
-            case nil: migration?.received(try MigrationNote(decoding: note), from: node)
+            case nil: migration?.received(try MigrationMessage(decoding: note), from: node)
             }
         } catch {
             Log.debug("cannot decode a message from node \(node): \(error)")
@@ -294,7 +294,7 @@ final class ClusterHost: ConsensusHost {
         migration?.serve(addresses: addresses, ports: ports)
     }
 
-    func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }
+    func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) { virtualIP.keepBack(hold, for: addresses) }
 
     /// Leaves the virtual addresses in place for the new process of an upgrade.
     func leaveAddresses() { virtualIP.leaveToNewProcess() }

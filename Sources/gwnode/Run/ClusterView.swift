@@ -13,23 +13,23 @@ struct ClusterView: Sendable {
     var served: ClusterState?
     /// Whether committed changes have failed to take effect on this node for too long.
     var isStale: Bool
-    var raft: Status
+    var raft: RaftCoreStatus
     /// The peers with an open connection.
     var connected: [NodeID]
     /// The number of peer connections opened so far. A change means that a peer may have missed messages.
     var openedConnections: UInt64
     var heldAddresses: [IPAddress]
     /// The kind of incoming packets that are currently held back for the virtual addresses.
-    var onHold: ArrivalHold
-    var fence: Fence
+    var onHold: IngressBlock
+    var fence: AddressFence
     var guardIdentity: GuardIdentity?
     /// The key with which this node's guard signs its release notices.
-    var noticeKey: NoticeKey
+    var noticeKey: NoticeSigningKey
     /// The counts of client connections migrated to and from this node.
-    var moved: MovedConnections
+    var moved: MovedConnectionCounts
     /// The counts of client connections that this node rebuilt after another node died.
-    var rebuilt: RebuiltConnections
-    var sightings: [NodeID: StatusSources.Sighting]
+    var rebuilt: RebuiltConnectionCounts
+    var sightings: [NodeID: StatusSources.LastReport]
 
     /// The state to show to operators. While the commit index is unknown, this is the result of the entire log, which
     /// is also what clients are served from.
@@ -68,14 +68,14 @@ final class SharedClusterView: Sendable {
 
 extension NodeReport {
     /// Builds the report that this node sends to its peers about itself.
-    init(of view: ClusterView?, serving: Serving, renewals: [UInt64] = [], sample: LiveSample? = nil) {
+    init(of view: ClusterView?, serving: DataPlaneState, renewals: [UInt64] = [], sample: TrafficSample? = nil) {
         self.init(
             pid: getpid(), version: gwnodeVersion, role: view.map { NodeRole($0.raft.role) } ?? .follower,
             term: view?.raft.term ?? .zero, commitIndex: view?.raft.commit ?? .zero,
             appliedIndex: view?.shown.applied ?? .zero, heldAddresses: view?.heldAddresses ?? [],
             fence: view?.fence ?? .lease, guardIdentity: view?.guardIdentity, engine: serving.engine,
-            noticeKey: view?.noticeKey ?? NoticeKey(first: 0, second: 0), activeRequests: serving.activeRequests,
-            moved: view?.moved ?? MovedConnections(), rebuilt: view?.rebuilt ?? RebuiltConnections(),
+            noticeKey: view?.noticeKey ?? NoticeSigningKey(first: 0, second: 0), activeRequests: serving.activeRequests,
+            moved: view?.moved ?? MovedConnectionCounts(), rebuilt: view?.rebuilt ?? RebuiltConnectionCounts(),
             ejected: serving.ejectedBackends(at: .now()),
             queues: serving.queues, renewals: renewals,
             problems: serving.problems, sample: sample)

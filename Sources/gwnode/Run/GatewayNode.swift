@@ -12,16 +12,16 @@ final class GatewayNode: Sendable {
 
     let configuration: NodeConfiguration
     let view: SharedClusterView
-    let serving: Serving
+    let serving: DataPlaneState
     let workers: WorkerPool
     let prober: HealthProber
-    let names: NameService
+    let names: DNSResolverThread
     let raft: RaftNode<ClusterHost>
     let mover: AddressMover
     let migration: ConnectionMigration?
-    let limits: LimitKeeper
+    let limits: RateLimitController
     let admin: AdminServer
-    let notices: NoticeListener?
+    let notices: GuardNoticeListener?
     private let events: Mailbox<ControlLoop.Event>
     private let control: Posix.Thread
     private let failure = Mutex<RaftNodeError?>(nil)
@@ -29,9 +29,9 @@ final class GatewayNode: Sendable {
     /// The path of the executable when this process started. An upgrade runs the file that is at this path by then.
     let program: String
     /// Returns the state and descriptors with which a new process takes over the guard. Nil if there is no guard.
-    let passGuard: (@Sendable () -> PassedGuard?)?
+    let passGuard: (@Sendable () -> GuardHandoff?)?
     /// The state of the upgrade that replaces this process.
-    let replacement = Mutex(Replacement.none)
+    let replacement = Mutex(UpgradeState.none)
     /// False while the old process of an upgrade may still roll the upgrade back.
     private let hasProven: Atomic<Bool>
 
@@ -39,49 +39,49 @@ final class GatewayNode: Sendable {
     /// message.
     init(
         _ configuration: NodeConfiguration, path: String, seed: SeedConfiguration?, oldProcess: OldProcess?
-    ) throws(StartFailure) {
+    ) throws(StartupError) {
         configPath = path
         program = installedPath() ?? ""
         hasProven = Atomic(oldProcess == nil)
-        let upgrades = UpgradeDesk()
-        let events = try StartFailure.wrap { () throws(SystemError) in
+        let upgrades = UpgradeTrigger()
+        let events = try StartupError.wrap { () throws(SystemError) in
             try Mailbox<ControlLoop.Event>(capacity: ControlLoop.mailboxCapacity)
         }
         let token = try GatewayNode.adminToken(configuration)
-        let renewals = SharedRenewals()
+        let renewals = SharedRegistrationRenewals()
         let view = SharedClusterView { events.post(.viewChanged) }
-        let continuity = try Continuity(configuration)
-        let limits = try StartFailure.wrap { () throws(SystemError) in try LimitKeeper() }
+        let continuity = try ConnectionMigrationSetup(configuration)
+        let limits = try StartupError.wrap { () throws(SystemError) in try RateLimitController() }
         var proxy = try ProxyOptions(configuration, continuity, limits.limiter)
-        let cacheSecret = SharedSecret.random()
-        proxy.desk = try? TLSServer(cacheSecret)
-        let serving = Serving(
+        let cacheSecret = PreSharedKey.random()
+        proxy.desk = try? TLSServerContext(cacheSecret)
+        let serving = DataPlaneState(
             firstStep: Int(configuration.node.id.number) - 1, workers: proxy.workers, engine: proxy.engine)
         if proxy.desk != nil { serving.supplement.change { $0.cacheSecret = cacheSecret } }
-        let workers = try StartFailure.wrap { [proxy] () throws(SystemError) in
+        let workers = try StartupError.wrap { [proxy] () throws(SystemError) in
             try WorkerPool(proxy, table: serving.emptyTable())
         }
-        let own = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardOrder.version)
+        let own = UpgradeOffer(configuration, workers: workers.count, guardVersion: GuardCommand.version)
         let passed = try oldProcess?.takeOver(configuration, own, version: gwnodeVersion)
         workers.inherit(passed?.listeners ?? [:])
         let raft = try Self.makeRaft(configuration, inheriting: passed?.raft)
         workers.tokenKeys.join { note, node in raft.send(note: note, to: node) }
-        let troubles = AddressTroubles(node: configuration.node.name, serving.supplement)
+        let troubles = AddressProblemReporter(node: configuration.node.name, serving.supplement)
         // The address controller is created here so that its errors fail the startup. Only the consensus thread uses it
         // afterwards.
-        nonisolated(unsafe) let virtualIP = try AddressKeeping.keeper(
+        nonisolated(unsafe) let virtualIP = try VirtualAddressSetup.keeper(
             configuration, workers, continuity.custody, inheriting: passed?.guard,
             onChange: { raft.perform { _ in } }, noteTroubles: troubles.note)
-        let noticeKey = NoticeKey.random()
+        let noticeKey = NoticeSigningKey.random()
         let migration = try continuity.migration(raft, workers, view)
         let mover = AddressMover(
             raft: raft, workers: workers, view: view, timeout: configuration.moveTimeout,
             exporter: migration?.exporter)
-        passGuard = (virtualIP as? GuardedAddresses)?.pass
-        let setWitnesses = (virtualIP as? GuardedAddresses)?.setWitnesses
+        passGuard = (virtualIP as? GuardAddressController)?.pass
+        let setWitnesses = (virtualIP as? GuardAddressController)?.setWitnesses
         let prober = try Self.makeProber(serving, events)
-        let names = try StartFailure.wrap { () throws(SystemError) in
-            try NameService(NameSources(servers: configuration.nameServers)) { events.post(.perform {}) }
+        let names = try StartupError.wrap { () throws(SystemError) in
+            try DNSResolverThread(DNSSources(servers: configuration.nameServers)) { events.post(.perform {}) }
         }
 
         self.configuration = configuration
@@ -95,27 +95,27 @@ final class GatewayNode: Sendable {
         self.migration = migration
         self.limits = limits
         self.events = events
-        notices = AddressKeeping.listener(
+        notices = VirtualAddressSetup.listener(
             on: raft.listenAddress, inheriting: passed?.notices, view, raft, migration)
-        let services = NodeServices(
-            configuration, view: view, serving: serving, liveBoard: LiveBoard(), raft: raft,
+        let services = NodeAdminServices(
+            configuration, view: view, serving: serving, liveBoard: LiveStatsStore(), raft: raft,
             control: { events.post(.perform($0)) }, statistics: { workers.statistics }, renewals: renewals,
             upgrades: upgrades, limiter: limits.limiter)
         let encryptionKeys = EncryptionKeyInbox()
         let admin = try Self.makeAdmin(configuration, inheriting: passed?.admin, services, token)
         self.admin = admin
-        control = try StartFailure.wrap { () throws(SystemError) in
+        control = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "control") {
                 GatewayNode.runControl(
                     configuration, seed, events, view, serving, workers, prober, names, raft, mover, renewals, services,
                     continuity.custody, troubles, limits, encryptionKeys, isUpgrade: passed != nil,
                     tellWatchers: { admin.tellWatchers() }
                 ) { peers in
-                    setWitnesses?(Witnesses(node: configuration.node.id, key: noticeKey, peers: peers))
+                    setWitnesses?(NoticePeers(node: configuration.node.id, key: noticeKey, peers: peers))
                 }
             }
         }
-        try StartFailure.wrap { () throws(SystemError) in
+        try StartupError.wrap { () throws(SystemError) in
             try limits.start(workers) { note, node in raft.send(note: note, to: node) }
         }
         oldProcess?.tell(.begins)
@@ -126,11 +126,11 @@ final class GatewayNode: Sendable {
                         on: $0, virtualIP: virtualIP, noticeKey: noticeKey, view: view,
                         supplement: serving.supplement, mover: mover, migration: migration,
                         limits: limits, encryptionKeys: encryptionKeys, tokenKeys: workers.tokenKeys,
-                        timing: Timing(configuration.timing))
+                        timing: RaftTiming(configuration.timing))
                 },
                 ended: { [weak self] reason in self?.failure.withLock { $0 = reason } })
         } catch {
-            throw StartFailure("\(error)")
+            throw StartupError("\(error)")
         }
         upgrades.open { [weak self] done in
             guard let self else { return done(.failure(.unavailable("this node is stopping"))) }
@@ -139,7 +139,7 @@ final class GatewayNode: Sendable {
         if let oldProcess, let passed { try takeOver(from: oldProcess, passed) }
     }
 
-    var timing: Timing { Timing(configuration.timing) }
+    var timing: RaftTiming { RaftTiming(configuration.timing) }
     var hasGuard: Bool { passGuard != nil }
     var isProven: Bool { hasProven.load(ordering: .acquiring) }
     func noteProven() { hasProven.store(true, ordering: .releasing) }
@@ -154,18 +154,18 @@ final class GatewayNode: Sendable {
     func stopRemains() { workers.stop(drainingUntil: .now() + GatewayNode.drainLimit) }
 
     private static func makeRaft(
-        _ configuration: NodeConfiguration, inheriting passed: PassedRaft?
-    ) throws(StartFailure) -> RaftNode<ClusterHost> {
-        try StartFailure.wrap { () throws(SystemError) in try makeDirectories(configuration.dataDirectory) }
+        _ configuration: NodeConfiguration, inheriting passed: InheritedRaftState?
+    ) throws(StartupError) -> RaftNode<ClusterHost> {
+        try StartupError.wrap { () throws(SystemError) in try makeDirectories(configuration.dataDirectory) }
         var options = try RaftNodeOptions(configuration)
         options.passed = passed
-        do throws(RaftNodeError) { return try RaftNode(options) } catch { throw StartFailure("\(error)") }
+        do throws(RaftNodeError) { return try RaftNode(options) } catch { throw StartupError("\(error)") }
     }
 
     private static func makeProber(
-        _ serving: Serving, _ events: Mailbox<ControlLoop.Event>
-    ) throws(StartFailure) -> HealthProber {
-        try StartFailure.wrap { () throws(SystemError) in
+        _ serving: DataPlaneState, _ events: Mailbox<ControlLoop.Event>
+    ) throws(StartupError) -> HealthProber {
+        try StartupError.wrap { () throws(SystemError) in
             try HealthProber(seed: .random(in: 0 ... .max)) { observation in
                 if observation.result.isSuccess == true { serving.readmit(observation.backend) }
                 guard observation.isChange, let verdict = observation.verdict else { return }
@@ -175,8 +175,8 @@ final class GatewayNode: Sendable {
     }
 
     private static func makeAdmin(
-        _ configuration: NodeConfiguration, inheriting passed: Int32?, _ services: NodeServices, _ token: AdminToken?
-    ) throws(StartFailure) -> AdminServer {
+        _ configuration: NodeConfiguration, inheriting passed: Int32?, _ services: NodeAdminServices, _ token: AdminToken?
+    ) throws(StartupError) -> AdminServer {
         let certificate = try adminCertificate(configuration)
         let handler = AdminHandler(services: services.adminServices, names: adminNames(configuration), token: token)
         do throws(AdminServerError) {
@@ -184,7 +184,7 @@ final class GatewayNode: Sendable {
                 configuration.admin, rights: configuration.adminSocket, inheriting: passed, handler: handler,
                 certificate: certificate)
         } catch {
-            throw StartFailure("\(error)")
+            throw StartupError("\(error)")
         }
     }
 
@@ -192,10 +192,10 @@ final class GatewayNode: Sendable {
     /// thread.
     private static func adminCertificate(
         _ node: NodeConfiguration
-    ) throws(StartFailure) -> sending NodeCertificate? {
+    ) throws(StartupError) -> sending NodeCertificate? {
         guard node.adminTLS, let files = node.certificate else { return nil }
-        do throws(TLSFailure) { return try NodeCertificate(files, name: node.certificateName, at: .now()) } catch {
-            throw StartFailure("\(error)")
+        do throws(TLSError) { return try NodeCertificate(files, name: node.certificateName, at: .now()) } catch {
+            throw StartupError("\(error)")
         }
     }
 
@@ -228,9 +228,9 @@ final class GatewayNode: Sendable {
     /// Reopens the access log file, for log rotation.
     func reopenLogs() { workers.reopenAccessLog() }
 
-    private static func adminToken(_ configuration: NodeConfiguration) throws(StartFailure) -> AdminToken? {
+    private static func adminToken(_ configuration: NodeConfiguration) throws(StartupError) -> AdminToken? {
         guard let path = configuration.adminToken else { return nil }
-        do throws(AdminTokenError) { return try AdminToken(file: path) } catch { throw StartFailure("\(error)") }
+        do throws(AdminTokenError) { return try AdminToken(file: path) } catch { throw StartupError("\(error)") }
     }
 
     private static func adminNames(_ configuration: NodeConfiguration) -> Set<String> {

@@ -8,8 +8,8 @@ import VirtualIP
 
 extension ProxyOptions {
     init(
-        _ configuration: NodeConfiguration, _ continuity: Continuity, _ limiter: RateLimiter
-    ) throws(StartFailure) {
+        _ configuration: NodeConfiguration, _ continuity: ConnectionMigrationSetup, _ limiter: RateLimiter
+    ) throws(StartupError) {
         let workers = configuration.workers ?? processorCount()
         let limits = configuration.limits.fitting(openFileLimit(), workers: workers)
         if limits != configuration.limits {
@@ -20,18 +20,18 @@ extension ProxyOptions {
         }
         self.init(
             workers: workers, limits: ProxyLimits(limits, workers: workers),
-            pauses: ProxyPauses(amongNodesWith: Timing(configuration.timing)),
-            engine: try StartFailure.wrap { () throws(SystemError) in try configuration.engine.resolved() },
+            pauses: ProxyTimings(amongNodesWith: RaftTiming(configuration.timing)),
+            engine: try StartupError.wrap { () throws(SystemError) in try configuration.engine.resolved() },
             accessLog: configuration.accessLog, custody: continuity.custody, sharing: continuity.sharing,
-            limiter: limiter, cache: AnswerStore(limit: configuration.limits.cacheBytes))
+            limiter: limiter, cache: ResponseCache(limit: configuration.limits.cacheBytes))
     }
 }
 
 extension RaftNodeOptions {
-    init(_ configuration: NodeConfiguration) throws(StartFailure) {
-        guard let own = configuration.ownPeer else { throw StartFailure("peers does not list this node") }
+    init(_ configuration: NodeConfiguration) throws(StartupError) {
+        guard let own = configuration.ownPeer else { throw StartupError("peers does not list this node") }
         guard let listen = own.raft.numericAddress ?? SocketAddress("0.0.0.0:\(own.raft.port)") else {
-            throw StartFailure("\(own.raft) is not an IP address that this node can listen on")
+            throw StartupError("\(own.raft) is not an IP address that this node can listen on")
         }
         self.init(
             cluster: configuration.cluster, id: configuration.node.id, listen: listen,
@@ -41,12 +41,12 @@ extension RaftNodeOptions {
                 PeerAddress(id: $0.id, address: $0.raft.description)
             })
         certificate = configuration.certificate
-        timing = Timing(configuration.timing)
-        lookUp = NameSources(servers: configuration.nameServers).lookUp
+        timing = RaftTiming(configuration.timing)
+        lookUp = DNSSources(servers: configuration.nameServers).lookUp
     }
 }
 
-extension Timing {
+extension RaftTiming {
     init(_ profile: TimingProfile) {
         switch profile {
         case .fast: self = .fast

@@ -7,9 +7,9 @@ struct SeedConfiguration: Sendable {
     private let source: String
     private let configuration: GatewayConfiguration
     /// The feature level that the cluster must have before this configuration can be proposed.
-    let need: LevelNeed?
+    let need: FeatureLevelRequirement?
 
-    enum Failure: Error, CustomStringConvertible {
+    enum LoadError: Error, CustomStringConvertible {
         case unreadable(SystemError)
         case invalid(ConfigurationProblems)
 
@@ -21,14 +21,14 @@ struct SeedConfiguration: Sendable {
         }
     }
 
-    init(path: String) throws(Failure) {
+    init(path: String) throws(LoadError) {
         self.path = path
         let bytes: [UInt8]
-        do throws(SystemError) { bytes = try readFile(path, limit: Command.Limit.sourceBytes) } catch {
+        do throws(SystemError) { bytes = try readFile(path, limit: ClusterCommand.Limit.sourceBytes) } catch {
             throw .unreadable(error)
         }
         do throws(ConfigurationProblems) {
-            let bytes = try EnvironmentReferences.resolve(bytes, file: path, variable: environmentVariable)
+            let bytes = try EnvironmentExpander.resolve(bytes, file: path, variable: environmentVariable)
             let reading = try GatewayConfiguration.reading(bytes, file: path, of: .new)
             configuration = reading.value
             source = String(decoding: bytes, as: UTF8.self)
@@ -39,7 +39,7 @@ struct SeedConfiguration: Sendable {
     }
 
     /// The command that installs the seed. It has an effect only if the cluster has no configuration yet.
-    var command: Command { .applyConfiguration(Self.change(source, configuration, author: path)) }
+    var command: ClusterCommand { .applyConfiguration(Self.change(source, configuration, author: path)) }
 
     private static func change(
         _ source: String, _ configuration: GatewayConfiguration, author: String

@@ -10,7 +10,7 @@ struct BlockingClient: ~Copyable {
         var body: String
     }
 
-    enum Failure: Error {
+    enum RequestError: Error {
         case connect(Int32)
         case send(Int32)
         /// The connection closed or timed out before the response was complete.
@@ -22,7 +22,7 @@ struct BlockingClient: ~Copyable {
     private let address: SocketAddress
     private var buffer: [UInt8] = []
 
-    init(_ address: SocketAddress, timeoutMilliseconds: Int = 10_000) throws(Failure) {
+    init(_ address: SocketAddress, timeoutMilliseconds: Int = 10_000) throws(RequestError) {
         let raw = Glibc.socket(address.family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
         guard raw >= 0 else { throw .connect(errno) }
         let socket = FileDescriptor(owning: raw)
@@ -40,7 +40,7 @@ struct BlockingClient: ~Copyable {
 
     mutating func request(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
-    ) throws(Failure) -> Response {
+    ) throws(RequestError) -> Response {
         try ask(method, path, fields: fields, body: body)
         return try answer()
     }
@@ -48,7 +48,7 @@ struct BlockingClient: ~Copyable {
     /// Sends a request without waiting for the response. Call `receiveResponse` to read it.
     func ask(
         _ method: String = "GET", _ path: String, fields: [String: String] = [:], body: String = ""
-    ) throws(Failure) {
+    ) throws(RequestError) {
         var head = "\(method) \(path) HTTP/1.1\r\n"
         if fields["Host"] == nil { head += "Host: \(address)\r\n" }
         for (name, value) in fields { head += "\(name): \(value)\r\n" }
@@ -56,7 +56,7 @@ struct BlockingClient: ~Copyable {
         try send(Array((head + "\r\n" + body).utf8))
     }
 
-    private func send(_ bytes: [UInt8]) throws(Failure) {
+    private func send(_ bytes: [UInt8]) throws(RequestError) {
         var sent = 0
         while sent < bytes.count {
             let count = bytes.withUnsafeBytes {
@@ -67,7 +67,7 @@ struct BlockingClient: ~Copyable {
         }
     }
 
-    mutating func answer() throws(Failure) -> Response {
+    mutating func answer() throws(RequestError) -> Response {
         let end: [UInt8] = Array("\r\n\r\n".utf8)
         var headEnd = 0
         while true {
@@ -94,7 +94,7 @@ struct BlockingClient: ~Copyable {
         return Response(status: status, fields: fields, body: body)
     }
 
-    private mutating func readMore() throws(Failure) {
+    private mutating func readMore() throws(RequestError) {
         var chunk = [UInt8](repeating: 0, count: 65536)
         let count = retryingOnInterrupt { recv(socket.raw, &chunk, chunk.count, 0) }
         guard count > 0 else { throw .receive(count == 0 ? 0 : errno) }
@@ -104,7 +104,7 @@ struct BlockingClient: ~Copyable {
     /// Sends one GET request on a new connection.
     static func get(
         _ address: SocketAddress, _ path: String = "/", timeoutMilliseconds: Int = 10_000
-    ) throws(Failure) -> Response {
+    ) throws(RequestError) -> Response {
         var client = try BlockingClient(address, timeoutMilliseconds: timeoutMilliseconds)
         return try client.request("GET", path)
     }

@@ -8,22 +8,22 @@ final class FaultyNode {
     /// The term of the impersonated node when it was killed.
     let term: Term
     private let poller: SharedPoller
-    private let transport: Transport
+    private let transport: PeerTransport
 
     init(_ id: Int, of cluster: TestCluster) throws {
         var recovered = NodeStorage<FileSystem>.Recovered()
         let incarnation = try cluster.storage(of: id, into: &recovered).identity.incarnation
         term = recovered.hardState.term
         poller = try SharedPoller()
-        transport = try Transport(
-            local: .init(cluster: ClusterTitle("test"), id: NodeID(UInt64(id)), incarnation: incarnation),
+        transport = try PeerTransport(
+            local: .init(cluster: QualifiedClusterName("test"), id: NodeID(UInt64(id)), incarnation: incarnation),
             listener: try Socket.listen(on: SocketAddress("127.0.0.1:0")!), registry: recovered.peers, poller: poller,
             firstToken: 1, resolve: { _ in true })
         transport.connect(to: cluster.nodes.map { PeerAddress(id: NodeID(UInt64($0.id)), address: "\($0.raft)") })
     }
 
     /// Sends `message` to all running nodes repeatedly, until each has logged `logText`.
-    func tell(_ message: Message, to cluster: TestCluster, until complaint: String) throws {
+    func tell(_ message: RaftMessage, to cluster: TestCluster, until complaint: String) throws {
         let isHeard = eventually(every: 20) { () -> Bool? in
             let now = Instant.now()
             transport.tick(at: now)

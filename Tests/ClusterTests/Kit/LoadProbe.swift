@@ -26,7 +26,7 @@ final class LoadProbe: Sendable {
     ) throws {
         let thread = try Thread(name: "load") { [self] in
             while !state.withLock({ $0.stopping }) {
-                do throws(BlockingClient.Failure) {
+                do throws(BlockingClient.RequestError) {
                     let response = try BlockingClient.get(address, path, timeoutMilliseconds: timeoutMilliseconds)
                     if response.status == 200 { noteSuccess() } else { noteFailure("status \(response.status)") }
                 } catch {

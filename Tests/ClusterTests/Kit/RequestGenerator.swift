@@ -12,7 +12,7 @@ struct RequestGenerator {
     }
 
     private static let byteLimits = [
-        Consumers.Limit.nameBytes, KeySpace.Limit.nameBytes, Command.Limit.nameBytes, Command.Limit.addressBytes,
+        Consumers.Limit.nameBytes, KeyValueStore.Limit.nameBytes, ClusterCommand.Limit.nameBytes, ClusterCommand.Limit.addressBytes,
         CachePurge.Limit.pathBytes, IssuerKeys.Limit.urlBytes,
     ]
     private static let numbers = [

@@ -7,7 +7,7 @@ import Synchronization
 /// An in-process backend that sends scripted responses or simulates a failure mode. It has its own port and threads,
 /// and counts the requests that it receives.
 final class ScriptedBackend: Sendable {
-    enum Illness: CaseIterable {
+    enum FailureMode: CaseIterable {
         /// Responds after two seconds.
         case slow
         /// Reads a request and resets the connection.
@@ -29,7 +29,7 @@ final class ScriptedBackend: Sendable {
     /// The connections that fill the accept queue in the mode `notAccepting`.
     private let fillers: [Int32]
 
-    convenience init(_ illness: Illness) throws {
+    convenience init(_ illness: FailureMode) throws {
         try self.init(accepts: illness != .notAccepting) { _, connection in Self.show(illness, connection) }
     }
 
@@ -67,7 +67,7 @@ final class ScriptedBackend: Sendable {
         }
     }
 
-    private static func show(_ illness: Illness, _ connection: Int32) -> Bool {
+    private static func show(_ illness: FailureMode, _ connection: Int32) -> Bool {
         switch illness {
         case .slow:
             _ = poll(nil, 0, 2_000)

@@ -91,7 +91,7 @@ final class TestCluster {
     }
 
     /// Waits for node `id` to exit on its own. Returns nil on timeout.
-    func waitForEnd(of id: Int) -> ChildProcess.End? {
+    func waitForEnd(of id: Int) -> ChildProcess.Termination? {
         let end = eventually { nodes[id - 1].process?.poll() }
         if end != nil { nodes[id - 1].process = nil }
         return end

@@ -20,7 +20,7 @@ final class WriteProbe: Sendable {
         var stopping = false
     }
 
-    private struct Problem: Decodable {
+    private struct ProblemBody: Decodable {
         var retryable: Bool?
         var detail: String
     }
@@ -59,10 +59,10 @@ final class WriteProbe: Sendable {
     private func write(to admin: SocketAddress, _ target: String, _ count: Int) {
         let mode = count.isMultiple(of: 2) ? "draining" : "enabled"
         let note: (inout Outcome) -> Void
-        do throws(BlockingClient.Failure) {
+        do throws(BlockingClient.RequestError) {
             var client = try BlockingClient(admin, timeoutMilliseconds: 10_000)
             let response = try client.request("PUT", target, body: "{\"mode\": \"\(mode)\"}")
-            let problem = try? JSONDecoder().decode(Problem.self, from: Data(response.body.utf8))
+            let problem = try? JSONDecoder().decode(ProblemBody.self, from: Data(response.body.utf8))
             if response.status == 200 {
                 note = { $0.succeeded += 1 }
             } else if problem?.retryable == true {

@@ -35,22 +35,22 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     }
 
     private static func runFrames(_ input: [UInt8]) {
-        var parser = FrameParser()
+        var parser = PeerFrameParser()
         for start in stride(from: 0, to: input.count, by: 7) {
             parser.append(input[start..<min(start + 7, input.count)])
-            while let body = try? parser.next() { _ = try? FrameBody.decode(body) }
+            while let body = try? parser.next() { _ = try? PeerFrameBody.decode(body) }
         }
         // Mutations rarely preserve a checksum, so decoding the input as a bare frame body reaches more code.
-        guard let body = try? FrameBody.decode(input) else { return }
+        guard let body = try? PeerFrameBody.decode(input) else { return }
         let frame = body.encoded()
-        precondition((try? FrameBody.decode(Array(frame[8...]))) == body, "what was decoded is encoded as itself")
+        precondition((try? PeerFrameBody.decode(Array(frame[8...]))) == body, "what was decoded is encoded as itself")
     }
 
     private static func runLog(_ input: [UInt8]) {
         let newest = Array("gwnode log 1\nsegment 1\n".utf8)
         let seal = Array("checksum \(String(Checksum.of(newest), radix: 16))\n".utf8)
-        let disk = FileInMemory(files: ["/wal/00000000000000000001.wal": input, "/wal/newest": newest + seal])
-        var replay = LogReplay()
+        let disk = ReadOnlyMemoryDisk(files: ["/wal/00000000000000000001.wal": input, "/wal/newest": newest + seal])
+        var replay = WALReplay()
         _ = try? WriteAheadLog.recover("/wal", disk: disk, incarnation: 1, into: &replay)
         var reader = BinaryReader(input)
         while let record = try? reader.readLogRecord() {
@@ -61,7 +61,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
     private static func runSnapshot(_ input: [UInt8]) {
         let path = "/snapshots/00000000000000000001.snapshot"
         let store = SnapshotStore(
-            disk: FileInMemory(files: [path: input]), directory: "/snapshots", incarnation: 1)
+            disk: ReadOnlyMemoryDisk(files: [path: input]), directory: "/snapshots", incarnation: 1)
         _ = try? store.load()
         var reader = BinaryReader(input)
         _ = try? reader.readMembership()

@@ -10,7 +10,7 @@ import Testing
     private static let directory = "https://ca.test/directory"
     private let sealing = SealingKey.random()
 
-    private func change(_ change: CertificateChange.Change, term: UInt64 = 1) -> Command {
+    private func change(_ change: CertificateChange.Change, term: UInt64 = 1) -> ClusterCommand {
         .changeCertificates(CertificateChange(change, term: Term(term), at: Self.stamp))
     }
 
@@ -20,8 +20,8 @@ import Testing
             startSeconds: start, endSeconds: end)
     }
 
-    private func wanted(_ name: String, _ directory: String = Self.directory) -> ManagedName {
-        ManagedName(name: name, directory: directory, settings: ACMESettings())
+    private func wanted(_ name: String, _ directory: String = Self.directory) -> ACMEManagedName {
+        ACMEManagedName(name: name, directory: directory, settings: ACMESettings())
     }
 
     @Test func ordersComeToAnEnd() throws {
@@ -40,7 +40,7 @@ import Testing
         ]
         for one in changes {
             let command = change(one, term: 2)
-            #expect(try Command(decoding: command.encoded()) == command && command.neededLevel == .second)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.neededLevel == .second)
             #expect(state.apply(command) == .applied)
             #expect(state.apply(command) == .unchanged)
             #expect(try ClusterState(decoding: state.encoded()) == state)
@@ -69,7 +69,7 @@ import Testing
     @Test func nothingIsOrderedThatIsThere() throws {
         var state = ClusterState()
         _ = state.apply(change(.issued(name: "a.test", try certificate())))
-        func next(_ names: [ManagedName], atSeconds seconds: Int64, key: UInt64? = nil, revision: UInt64 = 1) -> String?
+        func next(_ names: [ACMEManagedName], atSeconds seconds: Int64, key: UInt64? = nil, revision: UInt64 = 1) -> String?
         {
             state.certificates.next(
                 of: names, key: key ?? sealing.id, revision: Revision(revision),
@@ -82,7 +82,7 @@ import Testing
         #expect(next([wanted("a.test", "https://other.test/")], atSeconds: 1000) == "a.test")
         #expect(next([wanted("a.test")], atSeconds: 1000, key: 1) == "a.test", "nobody has its key any more")
 
-        let refusal = ACMEFailure.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
+        let refusal = ACMEError.refused(ACMEProblem(type: "urn:ietf:params:acme:error:dns"), retryAfter: nil)
         for pause in [300, 600, 1200] as [Int64] {
             let failure = state.certificates.failure(refusal, of: "b.test", revision: Revision(1), at: Self.stamp)
             _ = state.apply(change(.failed(name: "b.test", failure, endsOrder: true)))
@@ -109,7 +109,7 @@ import Testing
         #expect(sealing.open(SealedSecret(key: sealed.key, bytes: []), for: "") == nil)
     }
 
-    private func read(_ tls: String, routes: String = "[]") throws -> ConfigurationReading<GatewayConfiguration> {
+    private func read(_ tls: String, routes: String = "[]") throws -> LoadedConfiguration<GatewayConfiguration> {
         let text = """
             { listeners: [{ name: "http", port: 80, redirectTo: "https" }, { name: "https", port: 443, tls: \(tls) }],
               routes: \(routes), upstreams: [] }
@@ -124,7 +124,7 @@ import Testing
              { host: ["api.gwnode.net", "app.internal", "intranet", "a.test"], path: "/", upstream: "10.0.0.1:80" }]
             """
         let reading = try read("{ acme: { email: \"ops@example.org\" } }", routes: routes)
-        #expect(reading.need == LevelNeed(level: .second, what: "listeners[1].tls.acme"))
+        #expect(reading.need == FeatureLevelRequirement(level: .second, what: "listeners[1].tls.acme"))
         let names = reading.value.managedNames()
         #expect(names.map(\.name) == ["api.gwnode.net", "shop.gwnode.net"])
         #expect(names.allSatisfy { $0.directory == ACMESettings.standardDirectory })
@@ -137,7 +137,7 @@ import Testing
     }
 
     @Test func acmeAloneMeansTheUsualListeners() throws {
-        func read(_ more: String) throws -> ConfigurationReading<GatewayConfiguration> {
+        func read(_ more: String) throws -> LoadedConfiguration<GatewayConfiguration> {
             let text = "{ acme: { email: \"ops@example.org\" }, \(more) routes: [], upstreams: [] }"
             return try GatewayConfiguration.reading(Array(text.utf8), file: "g", of: .new)
         }

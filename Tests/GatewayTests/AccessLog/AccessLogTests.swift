@@ -182,7 +182,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address], options: log.options)
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         _ = try? client.rest()
         let line = try #require(log.lines(1, gateway).first)
         #expect(line.contains("\"status\":200") && line.contains("\"bytes\":1000000,\"complete\":false"))

@@ -6,11 +6,11 @@ import Testing
 
 /// Tests the deadlines of an admin connection with a simulated clock.
 @Suite final class AdminConnectionTests {
-    private let pair: AdminPair
+    private let pair: AdminSocketPair
     private let fields = FieldTable()
     private let start = Instant.zero + .seconds(1000)
 
-    init() throws { pair = try AdminPair(at: start) }
+    init() throws { pair = try AdminSocketPair(at: start) }
 
     private var connection: AdminConnection { pair.connection }
 

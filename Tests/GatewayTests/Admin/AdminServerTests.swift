@@ -206,7 +206,7 @@ import Testing
     }
 
     @Test func keysAreBoundedBeforeAnythingIsProposed() throws {
-        let large = String(repeating: "x", count: KeySpace.Limit.valueBytes)
+        let large = String(repeating: "x", count: KeyValueStore.Limit.valueBytes)
         #expect(try put("/v1/keys/k", large).hasPrefix("HTTP/1.1 200 "))
         #expect(try put("/v1/keys/k", large + "x").hasPrefix("HTTP/1.1 413 "))
         for path in ["/v1/keys/a%20b", "/v1/keys/" + String(repeating: "k", count: 129)] {

@@ -30,7 +30,7 @@ import Testing
         return String(try client.receiveAll().suffix(5))
     }
 
-    private func serve(_ rights: AdminSocketRights = .standard) throws(AdminServerError) -> AdminServer {
+    private func serve(_ rights: AdminSocketPermissions = .standard) throws(AdminServerError) -> AdminServer {
         try AdminServer(.unix(path: path), rights: rights, handler: AdminHandler(services: node.services, names: []))
     }
 
@@ -45,11 +45,11 @@ import Testing
 
     @Test func modeAndGroupAreTheConfigured() throws {
         let group = String(cString: getgrgid(getgid()).pointee.gr_name)
-        let server = try serve(AdminSocketRights(mode: 0o660, group: group))
+        let server = try serve(AdminSocketPermissions(mode: 0o660, group: group))
         #expect(rights(path) == 0o660)
         server.stop()
         #expect(throws: AdminServerError.unknown("user", "nobody-of-that-name")) {
-            try self.serve(AdminSocketRights(owner: "nobody-of-that-name"))
+            try self.serve(AdminSocketPermissions(owner: "nobody-of-that-name"))
         }
         #expect(rights(path) == nil)
     }

@@ -100,16 +100,16 @@ import Testing
 }
 
 /// Tests the output side of an event stream with a simulated clock.
-@Suite final class AdminStreamingTests {
-    private let pair: AdminPair
+@Suite final class AdminStreamOutputTests {
+    private let pair: AdminSocketPair
     private let fields = FieldTable()
     private let start = Instant.zero + .seconds(1000)
 
     init() throws {
-        pair = try AdminPair(at: start)
+        pair = try AdminSocketPair(at: start)
         pair.send("GET /v1/stream HTTP/1.1\r\nHost: a\r\n\r\n")
         _ = connection.advance(fields, at: start)
-        connection.beginStream(.stream(LiveSubscription()), at: start)
+        connection.beginStream(.stream(EventStreamSubscription()), at: start)
     }
 
     private var connection: AdminConnection { pair.connection }
@@ -121,7 +121,7 @@ import Testing
         #expect(connection.deadline == start + AdminLimits.streamSilence)
         let later = connection.deadline
         connection.expire(at: later)
-        #expect(received() == LiveFeed.heartbeat)
+        #expect(received() == EventStreamFeed.heartbeat)
         #expect(connection.isStreaming && connection.deadline == later + AdminLimits.streamSilence)
     }
 

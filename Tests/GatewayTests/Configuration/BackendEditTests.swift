@@ -88,14 +88,14 @@ import Testing
 
     @Test func whatDoesNotExistIsNamedWithWhatDoes() {
         let text = Self.file(Self.lines)
-        #expect(throws: BackendEdit.Refusal.unknownUpstream("aqp", known: ["other", "app"])) {
+        #expect(throws: BackendEdit.EditError.unknownUpstream("aqp", known: ["other", "app"])) {
             try BackendEdit.remove(Self.key("10.0.0.1:80", upstream: "aqp")).applied(to: text)
         }
         let unknown = Self.key("10.0.0.9:80")
-        #expect(throws: BackendEdit.Refusal.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])) {
+        #expect(throws: BackendEdit.EditError.unknownBackend(unknown, known: ["10.0.0.1:80", "10.0.0.2:80"])) {
             try BackendEdit.remove(unknown).applied(to: text)
         }
-        #expect(throws: BackendEdit.Refusal.unreadable) { try BackendEdit.remove(unknown).applied(to: "{") }
+        #expect(throws: BackendEdit.EditError.unreadable) { try BackendEdit.remove(unknown).applied(to: "{") }
     }
 
     /// After any sequence of additions and removals, the text is a valid file with exactly the expected backends.

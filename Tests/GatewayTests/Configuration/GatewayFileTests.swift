@@ -197,7 +197,7 @@ private func upstream(_ rest: String) -> String { file(upstreams: "[{name: 'a', 
         #expect(gateway.routes[0].policy == .none)
         #expect(
             gateway.routes[1].policy
-                == RoutePolicy(
+                == RouteUpstreamOverrides(
                     timeouts: .init(response: .seconds(1), total: .seconds(2)), retries: 0,
                     retry: .init(statuses: [502], tryTimeout: .milliseconds(100))))
         let mistakes = [

@@ -2,7 +2,7 @@ import Gateway
 import Testing
 
 /// Returns every key of a schema with its path, including the keys of all alternatives of tagged objects.
-private func fields(of shape: SchemaShape, at path: String = "") -> [(path: String, field: FieldShape)] {
+private func fields(of shape: SchemaShape, at path: String = "") -> [(path: String, field: SchemaFieldShape)] {
     switch shape {
     case .scalar: []
     case .array(let element, _): fields(of: element, at: "\(path)[]")
@@ -15,7 +15,7 @@ private func fields(of shape: SchemaShape, at path: String = "") -> [(path: Stri
 }
 
 /// Returns the optional keys at `path` with their default values, as JSON5 members.
-private func writtenDefaults(_ all: [(path: String, field: FieldShape)], at path: String) -> String {
+private func writtenDefaults(_ all: [(path: String, field: SchemaFieldShape)], at path: String) -> String {
     all.filter { $0.path == "\(path).\($0.field.key)" }
         .compactMap { item in item.field.defaultText.map { "\(item.field.key): \($0)" } }
         .joined(separator: ", ")

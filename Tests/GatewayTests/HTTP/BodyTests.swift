@@ -15,32 +15,32 @@ import Testing
     @Test func countedBodySaysWhatIsMissing() throws {
         let message = Message("hello")
         var decoder = BodyDecoder(.length(8))
-        #expect(try message.decode(with: &decoder) == BodyProgress(consumed: 5, data: 0..<5, isComplete: false))
+        #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 5, data: 0..<5, isComplete: false))
         #expect(decoder.remaining == 3)
         decoder.skip(2)
         #expect(decoder.remaining == 1)
-        #expect(try message.decode(with: &decoder) == BodyProgress(consumed: 1, data: 0..<1, isComplete: true))
+        #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 1, data: 0..<1, isComplete: true))
     }
 
     @Test func bodyOfNoLengthIsCompleteAtOnce() throws {
         let message = Message("next")
         for framing in [BodyFraming.none, .length(0)] {
             var decoder = BodyDecoder(framing)
-            #expect(try message.decode(with: &decoder) == BodyProgress(consumed: 0, data: 0..<0, isComplete: true))
+            #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: true))
         }
     }
 
     @Test func bodyUntilCloseIsNeverComplete() throws {
         let message = Message("all of it")
         var decoder = BodyDecoder(.untilClose)
-        #expect(try message.decode(with: &decoder) == BodyProgress(consumed: 9, data: 0..<9, isComplete: false))
+        #expect(try message.decode(with: &decoder) == BodyDecodeResult(consumed: 9, data: 0..<9, isComplete: false))
         #expect(decoder.remaining == nil)
     }
 
     @Test func decoderThatIsDoneTakesNothingMore() throws {
         var decoder = BodyDecoder(.chunked)
         #expect(try Message("0\r\n\r\nnext").decode(with: &decoder).consumed == 5)
-        #expect(try Message("next").decode(with: &decoder) == BodyProgress(consumed: 0, data: 0..<0, isComplete: true))
+        #expect(try Message("next").decode(with: &decoder) == BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: true))
     }
 
     @Test func skippingMoreThanThereIsTraps() async {
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test func everyFaultSaysWhatAndWhere() {
-        for fault in HTTPFault.allCases {
+        for fault in HTTPError.allCases {
             #expect((400...505).contains(fault.status))
             #expect(!"\(fault.reason)".isEmpty)
             #expect("\(fault.section)".hasPrefix("RFC "))
@@ -61,7 +61,7 @@ import Testing
 
 extension Message {
     /// Decodes all bytes, in place.
-    fileprivate func decode(with decoder: inout BodyDecoder) throws(HTTPFault) -> BodyProgress {
+    fileprivate func decode(with decoder: inout BodyDecoder) throws(HTTPError) -> BodyDecodeResult {
         try decoder.decode(bytes)
     }
 }

@@ -70,15 +70,15 @@ struct Dialogue: Sendable, CustomTestStringConvertible {
 
 /// The client or backend side of a dialogue.
 private final class DialogueParty {
-    private let wire: Wire
+    private let wire: TestSocket
     private var head = ""
 
-    init(_ wire: Wire) { self.wire = wire }
+    init(_ wire: TestSocket) { self.wire = wire }
 
     init(acceptingFrom listener: Int32) throws {
         var waiting = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
         try #require(poll(&waiting, 1, 20_000) == 1, "the gateway connects")
-        wire = Wire(accept(listener, nil, nil))
+        wire = TestSocket(accept(listener, nil, nil))
     }
 
     func take(_ step: Dialogue.Step) throws {

@@ -17,13 +17,13 @@ extension Exchange {
 }
 
 /// An HTTP/1 client connection as a worker drives it: the session and the exchange of the current request.
-struct Conversation {
+struct SimulatedHTTP1Connection {
     private(set) var session = HTTP1Session()
     private(set) var exchange: Exchange
     /// The framing of the current response.
-    private(set) var reply = HTTP1Session.Reply()
+    private(set) var reply = HTTP1Session.ResponseFraming()
     /// What happens to the connection after the request, or nil while the request is in flight.
-    private(set) var next: HTTP1Session.Next?
+    private(set) var next: HTTP1Session.ConnectionDisposition?
 
     init(_ exchange: Exchange) {
         self.exchange = exchange
@@ -33,8 +33,8 @@ struct Conversation {
     init(_ request: RequestTraits) { self.init(Exchange(request)) }
 
     /// Returns a connection whose request has been sent to a backend.
-    static func awaiting(_ request: RequestTraits) -> Conversation {
-        var conversation = Conversation(request)
+    static func awaiting(_ request: RequestTraits) -> SimulatedHTTP1Connection {
+        var conversation = SimulatedHTTP1Connection(request)
         conversation.handle(.connected)
         return conversation
     }
@@ -42,7 +42,7 @@ struct Conversation {
     /// Starts the next request on the connection.
     mutating func ask(_ exchange: Exchange) {
         self.exchange = exchange
-        (reply, next) = (HTTP1Session.Reply(), nil)
+        (reply, next) = (HTTP1Session.ResponseFraming(), nil)
         session.begin(exchange.request)
     }
 

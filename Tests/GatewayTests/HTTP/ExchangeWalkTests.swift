@@ -7,7 +7,7 @@ import Testing
 @Suite struct ExchangeWalkTests {
     @Test(arguments: (1...20).map { UInt64($0) * 104_729 })
     func everyWalkKeepsToTheRules(seed: UInt64) {
-        var random = SplitMix(seed: seed)
+        var random = MessageMutator(seed: seed)
         for _ in 0..<200 {
             var walk = ExchangeWalk()
             for _ in 0..<60 where !walk.isClosed {
@@ -22,15 +22,15 @@ import Testing
 
 /// A model of a worker that generates only possible events and checks the actions that come back.
 private struct ExchangeWalk {
-    private enum Upstream { case none, connecting, serving }
+    private enum BackendPhase { case none, connecting, serving }
 
-    private var client = Conversation(.get)
+    private var client = SimulatedHTTP1Connection(.get)
     private var isIdle = true
     private(set) var isClosed = false
     /// The events so far. They are formatted only if the walk violates a rule, because formatting takes longer than the
     /// walk.
     var trace: [Any] = []
-    private var upstream = Upstream.none
+    private var upstream = BackendPhase.none
     private var isUnread = false
     private var isDraining = false
     private var hasBody = false
@@ -45,7 +45,7 @@ private struct ExchangeWalk {
     private var exchange: Exchange { client.exchange }
 
     /// Starts a request or delivers one event. Returns the rule that the resulting actions violate, if any.
-    mutating func step(_ random: inout SplitMix) -> String? {
+    mutating func step(_ random: inout MessageMutator) -> String? {
         if random.below(20) == 0 {
             client.drain()
             isDraining = true
@@ -72,7 +72,7 @@ private struct ExchangeWalk {
         (replied, isReplying, isKept, repetitions, announcedClose) = (false, false, true, 0, false)
     }
 
-    private func possibleEvents(_ random: inout SplitMix) -> [ExchangeEvent] {
+    private func possibleEvents(_ random: inout MessageMutator) -> [ExchangeEvent] {
         if isUnread { return [.invalidRequest(.bareLineFeed), .timeout(.request)] }
         var events: [ExchangeEvent] = [.clientLost, .timeout(.clientWrite)]
         if !clientEnded { events.append(.clientEnd) }
@@ -89,7 +89,7 @@ private struct ExchangeWalk {
         if upstream != .none { events.append(.timeout(.total)) }
         if exchange.mayTryAgain { events.append(.tryAgain(.backendRefused(503))) }
         if exchange.canTryAgain { events.append(.declined) }
-        let delivery = Delivery.allCases[random.below(Delivery.allCases.count)]
+        let delivery = RequestDelivery.allCases[random.below(RequestDelivery.allCases.count)]
         switch upstream {
         case .none: return events
         case .connecting:
@@ -185,7 +185,7 @@ extension ExchangeEvent {
 }
 
 extension RequestTraits {
-    fileprivate static func random(_ random: inout SplitMix) -> RequestTraits {
+    fileprivate static func random(_ random: inout MessageMutator) -> RequestTraits {
         let framings: [BodyFraming] = [.none, .none, .length(0), .length(9), .chunked]
         var traits = RequestTraits()
         traits.method = HTTPMethod.allCases[random.below(HTTPMethod.allCases.count)]
@@ -199,7 +199,7 @@ extension RequestTraits {
 }
 
 extension ResponseTraits {
-    fileprivate static func random(_ random: inout SplitMix) -> ResponseTraits {
+    fileprivate static func random(_ random: inout MessageMutator) -> ResponseTraits {
         let framings: [BodyFraming] = [.none, .length(0), .length(9), .chunked, .untilClose]
         let statuses: [UInt16] = [100, 101, 103, 200, 200, 204, 304, 413, 500]
         var traits = ResponseTraits()

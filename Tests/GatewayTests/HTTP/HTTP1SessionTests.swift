@@ -4,7 +4,7 @@ import Testing
 /// Tests the framing of responses to the client, and whether the connection accepts another request.
 @Suite struct HTTP1SessionTests {
     @Test func staysOpenForTheNextRequest() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.ok(.length(2))))
         #expect(client.reply.framing == .length(2))
         #expect(!client.reply.announcesClose)
@@ -14,7 +14,7 @@ import Testing
 
     @Test(arguments: [BodyFraming.chunked, .untilClose])
     func unknownLengthIsChunkedForHTTP11(framing: BodyFraming) {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.ok(framing)))
         #expect(client.reply.framing == .chunked)
         #expect(!client.reply.announcesClose)
@@ -22,7 +22,7 @@ import Testing
 
     @Test(arguments: [BodyFraming.chunked, .untilClose])
     func unknownLengthEndsWithTheConnectionForHTTP10(framing: BodyFraming) {
-        var client = Conversation.awaiting(.get.http10(persistent: true))
+        var client = SimulatedHTTP1Connection.awaiting(.get.http10(persistent: true))
         client.handle(.response(.ok(framing)))
         #expect(client.reply.framing == .untilClose)
         #expect(client.reply.announcesClose)
@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test func knownLengthKeepsAPersistentHTTP10Client() {
-        var client = Conversation.awaiting(.get.http10(persistent: true))
+        var client = SimulatedHTTP1Connection.awaiting(.get.http10(persistent: true))
         client.handle(.response(.ok(.length(1))))
         #expect(!client.reply.announcesClose)
         client.handle(.responseEnd(isClean: true))
@@ -39,7 +39,7 @@ import Testing
     }
 
     @Test func clientThatAsksForCloseGetsIt() {
-        var client = Conversation.awaiting(.get.closing)
+        var client = SimulatedHTTP1Connection.awaiting(.get.closing)
         client.handle(.response(.ok(.length(0))))
         #expect(client.reply.announcesClose)
         client.handle(.responseEnd(isClean: true))
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test func closeIsAskedForByEachRequestAnew() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.ok(.length(0))))
         client.handle(.responseEnd(isClean: true))
         client.ask(.awaiting(.get.closing))
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test func drainIsAnnounced() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.drain()
         client.handle(.response(.ok(.length(0))))
         #expect(client.reply.announcesClose)
@@ -65,7 +65,7 @@ import Testing
     }
 
     @Test func drainAfterTheHeadStillClosesAfterTheResponse() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.ok(.length(1))))
         #expect(!client.reply.announcesClose)
         client.drain()
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test func halfClosedClientGetsItsResponse() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         #expect(client.handle(.clientEnd) == [])
         client.handle(.response(.ok(.length(0))))
         #expect(client.reply.announcesClose)
@@ -85,7 +85,7 @@ import Testing
     /// After a head that was not parsed, the start of the next request is unknown.
     @Test func unreadHeadIsAnsweredAndTheConnectionClosed() {
         for event in [ExchangeEvent.invalidRequest(.repeatedHost), .timeout(.request)] {
-            var client = Conversation.awaiting(.get)
+            var client = SimulatedHTTP1Connection.awaiting(.get)
             client.handle(.response(.ok(.length(0))))
             client.handle(.responseEnd(isClean: true))
             client.ask(.ofUnreadHead)
@@ -96,14 +96,14 @@ import Testing
     }
 
     @Test func ownAnswerKeepsTheConnection() {
-        var client = Conversation(.get)
+        var client = SimulatedHTTP1Connection(.get)
         client.handle(.unroutable)
         #expect(!client.reply.announcesClose)
         #expect(client.next == .request)
     }
 
     @Test func ownAnswerInFrontOfAnUnreadBodyCloses() {
-        var client = Conversation(.post(.length(5)))
+        var client = SimulatedHTTP1Connection(.post(.length(5)))
         client.handle(.unroutable)
         #expect(client.reply.announcesClose)
         #expect(client.next == .close)
@@ -112,14 +112,14 @@ import Testing
     /// The worker may drop the local response while interim responses are still being sent, so no other response may
     /// follow.
     @Test func ownAnswerBehindAnInterimResponseCloses() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.status(103, .none)))
         client.handle(.timeout(.responseHead))
         #expect(client.next == .close)
     }
 
     @Test func earlyResponseCloses() {
-        var client = Conversation.awaiting(.post(.length(5)))
+        var client = SimulatedHTTP1Connection.awaiting(.post(.length(5)))
         client.handle(.response(.status(413, .length(0))))
         #expect(client.reply.announcesClose)
         client.handle(.responseEnd(isClean: true))
@@ -127,7 +127,7 @@ import Testing
     }
 
     @Test func earlyResponseThatOutlastsTheRequestStillClosesAsAnnounced() {
-        var client = Conversation.awaiting(.post(.length(5)))
+        var client = SimulatedHTTP1Connection.awaiting(.post(.length(5)))
         client.handle(.response(.ok(.chunked)))
         client.handle(.requestEnd)
         client.handle(.responseEnd(isClean: true))
@@ -135,7 +135,7 @@ import Testing
     }
 
     @Test func responseBehindTheWholeBodyKeepsTheConnection() {
-        var client = Conversation.awaiting(.post(.length(5)).expecting)
+        var client = SimulatedHTTP1Connection.awaiting(.post(.length(5)).expecting)
         client.handle(.response(.status(100, .none)))
         client.handle(.requestEnd)
         client.handle(.response(.ok(.length(0))))
@@ -145,21 +145,21 @@ import Testing
     }
 
     @Test func countedBodyCutShortEndsInAnOrderlyClose() {
-        var client = Conversation.awaiting(.get)
+        var client = SimulatedHTTP1Connection.awaiting(.get)
         client.handle(.response(.ok(.length(10))))
         client.handle(.upstreamEnd(.possible))
         #expect(client.next == .close)
     }
 
     @Test func uncountedBodyCutShortEndsInAReset() {
-        var client = Conversation.awaiting(.get.http10(persistent: false))
+        var client = SimulatedHTTP1Connection.awaiting(.get.http10(persistent: false))
         client.handle(.response(.ok(.chunked)))
         client.handle(.upstreamEnd(.possible))
         #expect(client.next == .reset)
     }
 
     @Test func tunnelEndsWithTheConnection() {
-        var client = Conversation.awaiting(.get.upgrading)
+        var client = SimulatedHTTP1Connection.awaiting(.get.upgrading)
         client.handle(.response(.status(101, .none)))
         #expect(!client.reply.announcesClose)
         var lost = client

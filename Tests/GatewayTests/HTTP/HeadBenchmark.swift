@@ -24,7 +24,7 @@ struct HeadBenchmark {
         let message = Message(Self.responseHead)
         let parsed = Self.nanosecondsEach { _ = message.parseResponse(to: .get) }
         let head = try message.responseHead(to: .get)
-        let settings = ReplySettings(
+        let settings = ResponseWriteSettings(
             framing: .length(128), announcesClose: false, clientVersion: .http11, date: HTTPDate(.now()))
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 8192, alignment: 1)
         defer { buffer.deallocate() }

@@ -3,8 +3,8 @@ import Posix
 
 /// An HTTP message that owns its bytes, with a field table to parse it into.
 final class Message {
-    struct Refused: Error, CustomStringConvertible {
-        var fault: HTTPFault?
+    struct ParseFailure: Error, CustomStringConvertible {
+        var fault: HTTPError?
         var description: String { fault.map { "refused: \($0)" } ?? "incomplete" }
     }
 
@@ -20,12 +20,12 @@ final class Message {
 
     deinit { bytes.deallocate() }
 
-    func parseRequest() -> HeadParse<RequestHead> {
+    func parseRequest() -> HeadParseResult<RequestHead> {
         var progress = ParseProgress()
         return RequestParser.parse(bytes, fields: fields, progress: &progress)
     }
 
-    func parseResponse(to method: HTTPMethod) -> HeadParse<ResponseHead> {
+    func parseResponse(to method: HTTPMethod) -> HeadParseResult<ResponseHead> {
         var progress = ParseProgress()
         return ResponseParser.parse(UnsafeRawBufferPointer(bytes), to: method, fields: fields, progress: &progress)
     }
@@ -33,16 +33,16 @@ final class Message {
     func requestHead() throws -> RequestHead {
         switch parseRequest() {
         case .complete(let head): return head
-        case .incomplete: throw Refused()
-        case .invalid(let fault): throw Refused(fault: fault)
+        case .incomplete: throw ParseFailure()
+        case .invalid(let fault): throw ParseFailure(fault: fault)
         }
     }
 
     func responseHead(to method: HTTPMethod) throws -> ResponseHead {
         switch parseResponse(to: method) {
         case .complete(let head): return head
-        case .incomplete: throw Refused()
-        case .invalid(let fault): throw Refused(fault: fault)
+        case .incomplete: throw ParseFailure()
+        case .invalid(let fault): throw ParseFailure(fault: fault)
         }
     }
 
@@ -63,7 +63,7 @@ final class Message {
     }
 
     /// Returns the response head as it is sent to the client, or nil if it does not fit.
-    func rewritten(_ head: ResponseHead, _ settings: ReplySettings) -> String? {
+    func rewritten(_ head: ResponseHead, _ settings: ResponseWriteSettings) -> String? {
         written {
             ResponseHeadWriter.write(
                 head, of: UnsafeRawBufferPointer(bytes), fields: fields, settings: settings, into: $0)
@@ -78,9 +78,9 @@ final class Message {
 
     /// Parses the message incrementally in pieces of random size, as if it arrived from a socket.
     func parseInPieces<Head>(
-        _ random: inout SplitMix,
-        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParse<Head>
-    ) -> HeadParse<Head> {
+        _ random: inout MessageMutator,
+        _ parse: (UnsafeMutableRawBufferPointer, inout ParseProgress) -> HeadParseResult<Head>
+    ) -> HeadParseResult<Head> {
         var progress = ParseProgress()
         let largest = 1 + random.below(max(1, bytes.count))
         var available = 0
@@ -95,7 +95,7 @@ final class Message {
 
     /// Decodes a copy of the body in pieces of random sizes.
     func bodyInPieces(
-        framing: BodyFraming, of sender: BodySender = .client, from start: Int, _ random: inout SplitMix
+        framing: BodyFraming, of sender: BodySender = .client, from start: Int, _ random: inout MessageMutator
     ) -> Body {
         var decoder = BodyDecoder(framing, from: sender)
         var body = Body()
@@ -108,7 +108,7 @@ final class Message {
             let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: piece.count, alignment: 1)
             defer { copy.deallocate() }
             copy.copyBytes(from: piece)
-            do throws(HTTPFault) {
+            do throws(HTTPError) {
                 let progress = try decoder.decode(copy)
                 body.data += copy[progress.data]
                 body.isComplete = progress.isComplete

@@ -9,7 +9,7 @@ import Testing
 
     @Test(arguments: seeds)
     func cuttingARequestChangesNothing(seed: UInt64) throws {
-        var random = SplitMix(seed: seed)
+        var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("requests.vectors") {
             let whole = Message(vector.message)
             let expected = whole.parseRequest()
@@ -23,7 +23,7 @@ import Testing
 
     @Test(arguments: seeds)
     func cuttingAResponseChangesNothing(seed: UInt64) throws {
-        var random = SplitMix(seed: seed)
+        var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("responses.vectors") {
             let method = try #require(HTTPMethod(named: vector.method))
             let expected = Message(vector.message).parseResponse(to: method)
@@ -38,7 +38,7 @@ import Testing
 
     @Test(arguments: seeds)
     func cuttingABodyChangesNothing(seed: UInt64) throws {
-        var random = SplitMix(seed: seed)
+        var random = MessageMutator(seed: seed)
         for vector in try VectorFile.load("requests.vectors") {
             let message = Message(vector.message)
             guard case .complete(let head) = message.parseRequest() else { continue }
@@ -52,7 +52,7 @@ import Testing
     }
 
     private func checkBody(
-        _ message: Message, _ framing: BodyFraming, of sender: BodySender, from start: Int, _ random: inout SplitMix,
+        _ message: Message, _ framing: BodyFraming, of sender: BodySender, from start: Int, _ random: inout MessageMutator,
         _ name: String
     ) {
         let expected = message.body(framing: framing, of: sender, from: start)
@@ -66,7 +66,7 @@ import Testing
 
     @Test(arguments: seeds)
     func noBytesTrap(seed: UInt64) throws {
-        var random = SplitMix(seed: seed)
+        var random = MessageMutator(seed: seed)
         let requests = try VectorFile.load("requests.vectors").map(\.message)
         let responses = try VectorFile.load("responses.vectors").map(\.message)
         for _ in 0..<300 {
@@ -115,7 +115,7 @@ import Testing
         guard case .complete(let head) = message.parseResponse(to: .get) else { return }
         _ = message.body(framing: head.traits.framing, of: .backend, from: head.byteCount)
         let framing = head.traits.framing == .untilClose ? .chunked : head.traits.framing
-        let settings = ReplySettings(
+        let settings = ResponseWriteSettings(
             framing: framing, announcesClose: false, clientVersion: .http11,
             date: HTTPDate(WallTime(millisecondsSince1970: 0)))
         guard let forwarded = message.rewritten(head, settings) else { return }
@@ -131,7 +131,7 @@ import Testing
 }
 
 /// A seeded generator of random positions and message mutations.
-struct SplitMix {
+struct MessageMutator {
     private var source: RandomSource
 
     init(seed: UInt64) { source = RandomSource(seed: seed) }

@@ -13,11 +13,11 @@ import Testing
         return signature + [command, family, UInt8(length >> 8), UInt8(length & 255)] + rest
     }
 
-    private static func complete(_ bytes: [UInt8], _ client: String?) -> ProxyHeaderParse {
+    private static func complete(_ bytes: [UInt8], _ client: String?) -> ProxyHeaderParseResult {
         .complete(ProxyHeader(byteCount: bytes.count, client: client.flatMap { SocketAddress($0) }))
     }
 
-    private static func parse(_ bytes: [UInt8]) -> ProxyHeaderParse {
+    private static func parse(_ bytes: [UInt8]) -> ProxyHeaderParseResult {
         bytes.withUnsafeBytes { ProxyHeaderParser.parse($0.bytes) }
     }
 
@@ -83,7 +83,7 @@ import Testing
     }
 
     @Test func brokenBinaryHeadersAreRefused() {
-        let headers: [([UInt8], ProxyHeaderFault)] = [
+        let headers: [([UInt8], ProxyHeaderError)] = [
             (Self.binary(0x11, 0x11, Self.v4), .malformed), (Self.binary(0x31, 0x11, Self.v4), .malformed),
             (Self.binary(0x22, 0x11, Self.v4), .malformed), (Self.binary(0x21, 0x41, Self.v4), .malformed),
             (Self.binary(0x21, 0x13, Self.v4), .malformed), (Self.binary(0x21, 0x11, Self.v4, length: 11), .malformed),

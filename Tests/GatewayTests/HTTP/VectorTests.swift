@@ -60,8 +60,8 @@ import Testing
     }
 
     /// Returns the settings that the exchange would choose for an HTTP/1.1 client with a persistent connection.
-    private func settings(_ head: ResponseHead) -> ReplySettings {
-        ReplySettings(
+    private func settings(_ head: ResponseHead) -> ResponseWriteSettings {
+        ResponseWriteSettings(
             framing: head.traits.framing == .untilClose ? .chunked : head.traits.framing, announcesClose: false,
             clientVersion: .http11, date: HTTPDate(WallTime(millisecondsSince1970: 0)))
     }
@@ -103,7 +103,7 @@ extension Message {
         var data: [UInt8] = []
         var rest: [UInt8] = []
         var isComplete = false
-        var fault: HTTPFault?
+        var fault: HTTPError?
     }
 
     /// Decodes a copy of the body in one piece.
@@ -112,7 +112,7 @@ extension Message {
         let input = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count - start, alignment: 1)
         defer { input.deallocate() }
         input.copyBytes(from: bytes[start...])
-        do throws(HTTPFault) {
+        do throws(HTTPError) {
             let progress = try decoder.decode(input)
             return Body(
                 data: Array(input[progress.data]), rest: Array(input[progress.consumed...]),

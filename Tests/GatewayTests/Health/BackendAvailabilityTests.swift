@@ -4,7 +4,7 @@ import Raft
 import Testing
 
 @Suite struct BackendAvailabilityTests {
-    private typealias Objection = BackendAvailability.Objection
+    private typealias AvoidanceReason = BackendAvailability.AvoidanceReason
 
     private static let down = HealthVerdict(.down, reason: "connect refused")
     private static let up = HealthVerdict(.up, reason: "connected")
@@ -62,7 +62,7 @@ import Testing
 
     @Test func whatMostCanNotReachIsAskedOnlyWithAQuorum() {
         let records = records([(Self.up, Self.up), (Self.down, Self.up), (Self.down, Self.up)])
-        let objection = Objection.agreedVerdict(Self.down, nodes: 2, of: 3)
+        let objection = AvoidanceReason.agreedVerdict(Self.down, nodes: 2, of: 3)
         #expect(availability(records).standing(of: first) == .takesNone(objection))
         #expect("\(objection)" == "down for 2 of 3 nodes: connect refused")
         #expect(availability(records, hasQuorum: false).usable == [first, second])

@@ -16,7 +16,7 @@ private func makeBackend(answer: String?) throws -> TestBackend {
 }
 
 /// Collects health observations and lets a test wait for a particular one.
-private final class Observations: Sendable {
+private final class ObservationCollector: Sendable {
     private let all = Mutex<[HealthObservation]>([])
     private let mailbox: Mailbox<Void>
 
@@ -61,7 +61,7 @@ private func target(
     func httpBackendIsJudgedByItsStatus(answer: String, status: HealthStatus, reason: String) throws {
         let backend = try makeBackend(answer: answer)
         defer { backend.stop() }
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([target(backend.address, Self.http)])
@@ -80,7 +80,7 @@ private func target(
             try wire.send("HTTP/1.1 204 No Content\r\n\r\n")
         }
         defer { backend.stop() }
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         var target = target(backend.address, probe)
@@ -97,7 +97,7 @@ private func target(
             silent.stop()
             lively.stop()
         }
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([
@@ -111,7 +111,7 @@ private func target(
 
     @Test func backendThatDiesIsDownAndTCPNeedsOnlyAConnection() throws {
         let backend = try makeBackend(answer: nil)
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([target(backend.address, .tcp)])
@@ -129,7 +129,7 @@ private func target(
             first.stop()
             second.stop()
         }
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([target(first.address, .tcp)])
@@ -146,7 +146,7 @@ private func target(
         var waiting: [Int32] = []
         defer { for descriptor in waiting { close(descriptor) } }
         for _ in 0..<4 { waiting.append(try Socket.startConnecting(to: address).take()) }
-        let observations = try Observations()
+        let observations = try ObservationCollector()
         let prober = try HealthProber(seed: 1) { observations.append($0) }
         defer { prober.stop() }
         prober.setTargets([target(address, .tcp, timeout: .milliseconds(40))])

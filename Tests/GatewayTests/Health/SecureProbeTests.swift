@@ -31,13 +31,13 @@ import Waiting
 
     @Test(arguments: [HealthCheck.Probe.tcp, .http(HealthCheck.HTTPProbe())])
     func impostorsAreDownAndOthersUp(probe: HealthCheck.Probe) throws {
-        let secrets = try TestSecrets([Self.name])
+        let secrets = try TestPKI([Self.name])
         let good = try TestBackend(named: "good", secured: try secrets.server())
-        let impostors = try Impostor.allCases.map { ($0, try $0.backend(secrets, for: Self.name)) }
+        let impostors = try BadTLSBackend.allCases.map { ($0, try $0.backend(secrets, for: Self.name)) }
         let settings = TLSClientSettings(authority: secrets.authorityFile, serverName: Self.name)
         var configuration = upstream([good] + impostors.map(\.1), settings)
         configuration.upstreams[0].health = HealthCheck(probe: probe, interval: .seconds(5), timeout: .seconds(5))
-        let securities = BackendSecurities([settings: .tls(try TLSClient(settings))])
+        let securities = BackendSecurityTable([settings: .tls(try TLSClientContext(settings))])
         var targets = configuration.probeTargets(securities)
         for (impostor, backend) in impostors where impostor == .silent {
             let index = try #require(targets.firstIndex { $0.backend.address == backend.address })
@@ -57,14 +57,14 @@ import Waiting
     }
 
     @Test func aBackendIsAskedForByTheNameThatLedToIt() throws {
-        let secrets = try TestSecrets([Self.name])
+        let secrets = try TestPKI([Self.name])
         let backend = try TestBackend(named: "good", secured: try secrets.server())
         let settings = TLSClientSettings(authority: secrets.authorityFile)
-        let client = try TLSClient(settings)
+        let client = try TLSClientContext(settings)
         let named = [Self.name, "other.test"].map { name in
-            (settings.naming(name), BackendSecurity.tls(TLSClient(client, naming: name)))
+            (settings.naming(name), BackendSecurity.tls(TLSClientContext(client, naming: name)))
         }
-        let securities = BackendSecurities(Dictionary(uniqueKeysWithValues: named))
+        let securities = BackendSecurityTable(Dictionary(uniqueKeysWithValues: named))
         var configuration = upstream([backend], settings)
         configuration.upstreams[0].health = HealthCheck(
             probe: .http(HealthCheck.HTTPProbe()), interval: .seconds(5), timeout: .seconds(5))
@@ -80,7 +80,7 @@ import Waiting
         let settings = TLSClientSettings(authority: "/nowhere/ca.crt")
         var configuration = upstream([backend], settings)
         configuration.upstreams[0].health = .standard
-        let securities = BackendSecurities([settings: .unusable("no such file")])
+        let securities = BackendSecurityTable([settings: .unusable("no such file")])
         let verdicts = try verdicts(of: configuration.probeTargets(securities))
         #expect(verdicts[backend.address] == HealthVerdict(.down, reason: "no such file"))
         #expect(backend.connectionCount == 0)

@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func valuesOfLabelsAndNumbersAreWrittenAsPrometheusReadsThem() {
-        var page = MetricsText()
+        var page = PrometheusTextWriter()
         page.family("a", .gauge, "b\nc", [.init(.infinity, ("l", "x\\y\n\"z")), .init(0.25), .init(1e15)])
         page.family("empty", .gauge, "nothing", [])
         #expect(

@@ -15,8 +15,8 @@ import Testing
 
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
-        arguments: [AccessLogFormat?.none, .json], EngineBench.engines)
-    func keptConnectionsServeRequestsWithoutAllocating(format: AccessLogFormat?, engine: EngineChoice) throws {
+        arguments: [AccessLogFormat?.none, .json], EngineHarness.engines)
+    func keptConnectionsServeRequestsWithoutAllocating(format: AccessLogFormat?, engine: EngineKind) throws {
         let backend = try TestBackend(named: "one")
         let log = try TestLog(format ?? .combined)
         var options = log.options
@@ -29,8 +29,8 @@ import Testing
     /// The route uses match conditions, a rewrite, header templates, an IP allow list, CORS and error pages.
     @Test(
         .enabled(if: isOptimised && allocation_counter_works() != 0, "needs an optimised, unsanitised build"),
-        arguments: EngineBench.engines)
-    func neitherDoRoutesWithSteps(engine: EngineChoice) throws {
+        arguments: EngineHarness.engines)
+    func neitherDoRoutesWithSteps(engine: EngineKind) throws {
         let backend = try TestBackend(named: "one")
         var options = ProxyOptions(limits: TestGateway.limits)
         options.threadName = "counted"
@@ -44,7 +44,7 @@ import Testing
             requestHeaders: HeaderEdits(set: [.line("X-From", "{host}{path}{query}")], remove: ["X-Debug"]),
             responseHeaders: HeaderEdits(set: [.line("X-Id", "{requestId}")]), securityHeaders: true,
             allow: [try #require(IPNetwork(IPAddress(v4: 0x7f00_0000), prefixLength: 8))], cors: CORSPolicy(),
-            errors: [ErrorPage(statuses: 500...599, body: RequestText("no"), ofBackends: true)])
+            errors: [ErrorPage(statuses: 500...599, body: Template("no"), ofBackends: true)])
         try expectNoAllocation(TestGateway(configuration, options: options))
         #expect(backend.requests.last?.startLine == "GET /inner/ HTTP/1.1")
     }
@@ -72,10 +72,10 @@ import Testing
         gateway.pool.stop()
     }
 
-    @Test(.enabled(if: allocation_counter_works() != 0, "needs an unsanitised build"), arguments: EngineBench.engines)
-    func buffersOfAPeakGoBackWhenNobodyNeededThemSince(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let slots = (0..<4).map { Slot($0) }
+    @Test(.enabled(if: allocation_counter_works() != 0, "needs an unsanitised build"), arguments: EngineHarness.engines)
+    func buffersOfAPeakGoBackWhenNobodyNeededThemSince(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let slots = (0..<4).map { ConnectionSlot($0) }
         let far = try slots.map { try bench.adoptPair(as: $0) }
         func allocations(unreading text: String) -> UInt64 {
             allocation_counter_watch_self()
@@ -88,13 +88,13 @@ import Testing
         func peak() throws -> UInt64 {
             for (slot, far) in zip(slots, far) {
                 far.write("held")
-                bench.receive(slot, limit: Scratch.headCapacity)
+                bench.receive(slot, limit: ScratchBuffer.headCapacity)
                 #expect(try bench.await() == .received(slot, "held"))
             }
             let own = allocations(unreading: "")
             let count = allocations(unreading: "held") - own
             for slot in slots {
-                bench.receive(slot, limit: Scratch.headCapacity)
+                bench.receive(slot, limit: ScratchBuffer.headCapacity)
                 #expect(try bench.await() == .received(slot, "held"))
             }
             return count

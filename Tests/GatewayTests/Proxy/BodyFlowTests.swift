@@ -73,7 +73,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect(receiveBuffer: 16 << 10)
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         // The number of forwarded bytes levels off far below the size of the body.
         var taken = UInt64.max
         #expect(
@@ -103,10 +103,10 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect(receiveBuffer: 4096)
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 && gateway.pool.statistics.bytesSent > 0 })
         backend.go()
-        #expect(throws: Wire.Failure.self) { try client.message() }
+        #expect(throws: TestSocket.TransferError.self) { try client.message() }
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
         #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
     }
@@ -138,7 +138,7 @@ import Testing
         let gateway = try TestGateway([backend.address])
         do {
             let client = try gateway.connect(receiveBuffer: 4096)
-            try client.send(Wire.get)
+            try client.send(TestSocket.get)
             #expect(gateway.wait { gateway.pool.statistics.bytesSent > 0 })
             client.resetOnClose()
         }
@@ -147,7 +147,7 @@ import Testing
         #expect(gateway.wait { gateway.pool.statistics.upstreamConnections == 0 })
     }
 
-    @Test(.enabled(if: !TestSecrets.areForAll, "counts what a plain socket takes"))
+    @Test(.enabled(if: !TestPKI.areForAll, "counts what a plain socket takes"))
     func backendThatDoesNotReadStopsTheClient() throws {
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message(hasBody: false))

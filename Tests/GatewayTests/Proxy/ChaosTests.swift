@@ -16,7 +16,7 @@ import Testing
             connect: .milliseconds(200), response: .milliseconds(200), idle: .milliseconds(200))
         let options = ProxyOptions(
             workers: 2, limits: TestGateway.limits,
-            pauses: ProxyPauses(linger: .milliseconds(100), ejection: .milliseconds(5)))
+            pauses: ProxyTimings(linger: .milliseconds(100), ejection: .milliseconds(5)))
         let clients = ClientPolicy(
             timeouts: ClientTimeouts(
                 requestHead: .milliseconds(200), requestBody: .milliseconds(200), keepAlive: .milliseconds(500),
@@ -28,7 +28,7 @@ import Testing
             try Thread(name: "client") {
                 var random = RandomSource(seed: seed &* 1000 &+ UInt64(number))
                 for _ in 0..<(ChaosTests.requests / 8) {
-                    guard let wire = try? Wire(to: address) else { continue }
+                    guard let wire = try? TestSocket(to: address) else { continue }
                     wire.setTimeout(seconds: 2)
                     try? ChaosTests.misbehave(wire, &random)
                 }
@@ -43,12 +43,12 @@ import Testing
         #expect(gateway.pool.statistics.requests > 0)
     }
 
-    private static func misbehave(_ wire: Wire, _ random: inout RandomSource) throws {
+    private static func misbehave(_ wire: TestSocket, _ random: inout RandomSource) throws {
         for _ in 0..<(1 + random.below(4)) {
             switch random.below(12) {
             case 0: try wire.send("GET / HTTP/1.1\r\nHo")
             case 1: try wire.send("nonsense\r\n\r\n")
-            case 2: try wire.send(Wire.get + Wire.get + "GET / HTTP/1.1\r\n")
+            case 2: try wire.send(TestSocket.get + TestSocket.get + "GET / HTTP/1.1\r\n")
             case 3: try wire.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\nshort")
             case 4:
                 try wire.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 300000\r\n\r\n")
@@ -60,7 +60,7 @@ import Testing
             case 8: try wire.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\ntunnel")
             case 9: try wire.send("HEAD / HTTP/1.1\r\nHost: a\r\n\r\n")
             case 10: try wire.send("GET / HTTP/1.0\r\n\r\n")
-            default: try wire.send(Wire.get)
+            default: try wire.send(TestSocket.get)
             }
             switch random.below(8) {
             case 0: return wire.resetOnClose()

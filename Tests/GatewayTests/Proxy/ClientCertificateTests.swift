@@ -7,24 +7,24 @@ import Testing
 @Suite struct ClientCertificateTests {
     private typealias Mode = TLSServerSettings.ClientCertificates.Mode
 
-    private let secrets: TestSecrets
+    private let secrets: TestPKI
 
     init() throws {
-        secrets = try TestSecrets()
+        secrets = try TestPKI()
         try secrets.issue("client", for: [])
     }
 
-    private func server(_ name: String, _ mode: Mode, authority: String? = nil) throws -> TLSServer {
+    private func server(_ name: String, _ mode: Mode, authority: String? = nil) throws -> TLSServerContext {
         let authority = authority ?? secrets.authorityFile
         return try secrets.server(of: name) { $0.clientCertificates = .init(authority: authority, mode: mode) }
     }
 
     /// Establishes a session with one listener and offers it to another.
-    private func offer(_ client: TLSClient, from one: TLSServer, to other: TLSServer) throws -> MemoryHandshake {
-        let first = try MemoryHandshake(client, one)
+    private func offer(_ client: TLSClientContext, from one: TLSServerContext, to other: TLSServerContext) throws -> InMemoryHandshake {
+        let first = try InMemoryHandshake(client, one)
         #expect(first.fault == nil && !first.isResumed, "\(first.explanation)")
         let session = try #require(first.session)
-        return try MemoryHandshake(client, other, resuming: session)
+        return try InMemoryHandshake(client, other, resuming: session)
     }
 
     @Test func sessionIsGoodOnlyWhereItWasDecided() throws {
@@ -41,7 +41,7 @@ import Testing
 
     @Test func sessionEndsWithItsAuthority() throws {
         let certified = try secrets.client(certificate: "client")
-        let other = ForeignCertificate([("CN", "other")], isAuthority: true)
+        let other = CustomCertificate([("CN", "other")], isAuthority: true)
         let file = secrets.pair("other")
         try other.write(file)
         let again = try offer(
@@ -52,17 +52,17 @@ import Testing
     @Test func sessionEndsWithTheCertificateAndAfterADay() throws {
         let day = 86_400
         let now = Mutex(0)
-        let tickets = TicketKeys { now.withLock { $0 } }
+        let tickets = SessionTicketKeyRing { now.withLock { $0 } }
         let settings = TLSServerSettings(
             certificates: [secrets.pair("server")],
             clientCertificates: .init(authority: secrets.authorityFile, mode: .required))
-        let server = try TLSServer(
-            settings, [ServerCertificate(secrets.pair("server"))], clients: ClientAuthorities(secrets.authorityFile),
+        let server = try TLSServerContext(
+            settings, [ServerCertificate(secrets.pair("server"))], clients: ClientCABundle(secrets.authorityFile),
             name: "web", tickets: tickets)
         let client = try secrets.client(certificate: "client")
-        func shakeHands(at seconds: Int, _ session: TLSClientSession?) throws -> MemoryHandshake {
+        func shakeHands(at seconds: Int, _ session: TLSClientSession?) throws -> InMemoryHandshake {
             now.withLock { $0 = seconds }
-            return try MemoryHandshake(client, server, resuming: session)
+            return try InMemoryHandshake(client, server, resuming: session)
         }
         let end = try ServerCertificate(secrets.pair("client")).end.seconds
         let early = try #require(try shakeHands(at: end - 5 * day, nil).session)
@@ -77,11 +77,11 @@ import Testing
     }
 
     @Test func longSubjectIsRefusedAndNotCut() throws {
-        func handshake(units count: Int) throws -> MemoryHandshake {
+        func handshake(units count: Int) throws -> InMemoryHandshake {
             let units = (0..<count).map { _ in (field: "OU", value: String(repeating: "u", count: 60)) }
-            let client = ForeignCertificate([("CN", "client")] + units)
+            let client = CustomCertificate([("CN", "client")] + units)
             try client.write(secrets.pair("long"))
-            return try MemoryHandshake(
+            return try InMemoryHandshake(
                 secrets.client(certificate: "long"),
                 server("web", .optional, authority: secrets.pair("long").certificate))
         }
@@ -93,31 +93,31 @@ import Testing
     }
 
     @Test func intermediateAuthorityIsBelievedAlone() throws {
-        let root = ForeignCertificate([("CN", "root")], isAuthority: true)
-        let issuing = ForeignCertificate([("CN", "issuing")], issuer: root, isAuthority: true)
+        let root = CustomCertificate([("CN", "root")], isAuthority: true)
+        let issuing = CustomCertificate([("CN", "issuing")], issuer: root, isAuthority: true)
         let authority = secrets.pair("issuing")
         try issuing.write(authority)
-        try ForeignCertificate([("CN", "anna")], issuer: issuing).write(secrets.pair("anna"))
-        let anna = try MemoryHandshake(
+        try CustomCertificate([("CN", "anna")], issuer: issuing).write(secrets.pair("anna"))
+        let anna = try InMemoryHandshake(
             secrets.client(certificate: "anna"), server("web", .required, authority: authority.certificate))
         #expect(anna.fault == nil && anna.subject == "CN=anna")
-        try ForeignCertificate([("CN", "eve")], issuer: root).write(secrets.pair("eve"))
-        let eve = try MemoryHandshake(
+        try CustomCertificate([("CN", "eve")], issuer: root).write(secrets.pair("eve"))
+        let eve = try InMemoryHandshake(
             secrets.client(certificate: "eve"), server("web", .required, authority: authority.certificate))
         #expect(eve.fault == .clientCertificate && eve.explanation.hasPrefix("its certificate is refused: "))
     }
 
     /// The backend's certificate comes from an intermediate CA whose root is not in the CA file.
     @Test func intermediateAuthorityOfBackendsIsBelievedAlone() throws {
-        let root = ForeignCertificate([("CN", "root")], isAuthority: true)
-        let issuing = ForeignCertificate([("CN", "issuing")], issuer: root, isAuthority: true)
+        let root = CustomCertificate([("CN", "root")], isAuthority: true)
+        let issuing = CustomCertificate([("CN", "issuing")], issuer: root, isAuthority: true)
         try issuing.write(secrets.pair("issuing"))
-        try ForeignCertificate([("CN", "backend.test")], issuer: issuing).write(secrets.pair("server"))
-        func client(_ authority: String) throws -> TLSClient {
-            try TLSClient(TLSClientSettings(authority: authority, serverName: "backend.test"))
+        try CustomCertificate([("CN", "backend.test")], issuer: issuing).write(secrets.pair("server"))
+        func client(_ authority: String) throws -> TLSClientContext {
+            try TLSClientContext(TLSClientSettings(authority: authority, serverName: "backend.test"))
         }
-        #expect(try MemoryHandshake(client(secrets.pair("issuing").certificate), secrets.server()).fault == nil)
-        let stranger = try MemoryHandshake(client(secrets.authorityFile), secrets.server())
+        #expect(try InMemoryHandshake(client(secrets.pair("issuing").certificate), secrets.server()).fault == nil)
+        let stranger = try InMemoryHandshake(client(secrets.authorityFile), secrets.server())
         #expect(stranger.fault == .alert && stranger.explanation.hasPrefix("it sent a fatal alert: unknown CA; "))
     }
 }

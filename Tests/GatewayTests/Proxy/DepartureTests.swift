@@ -33,7 +33,7 @@ import VirtualIP
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 1 })
         let departing = gateway.pool.announceDeparture(from: [gateway.address.ip])
         gateway.pool.depart(departing)
@@ -57,8 +57,8 @@ import VirtualIP
     }
 
     private func securedGateway(_ backend: TestBackend, lastRequests: Nanoseconds) throws -> TestGateway {
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyPauses(lastRequests: lastRequests))
-        return try TestGateway(TestGateway.configuration([backend.address]), options: options, secrets: TestSecrets())
+        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(lastRequests: lastRequests))
+        return try TestGateway(TestGateway.configuration([backend.address]), options: options, secrets: TestPKI())
     }
 
     @Test func afterAnUpgradeAConnectionThatStaysGetsALastResponse() throws {
@@ -90,15 +90,15 @@ import VirtualIP
             guard backend.waitForGo() else { return }
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nok")
         }
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyPauses(lastRequests: .zero))
+        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(lastRequests: .zero))
         let gateway = try TestGateway([backend.address], options: options, takesHTTP2: true)
-        let client = try FrameWire(gateway)
-        try client.request(1, FrameWire.get())
+        let client = try HTTP2TestPeer(gateway)
+        try client.request(1, HTTP2TestPeer.get())
         #expect(gateway.wait { backend.requests.count == 1 })
         gateway.pool.leaveToNewProcess(DepartingConnections(), until: .distantFuture)
         _ = try client.next(.goAway)
         let refusedStream: UInt32 = 7
-        try client.request(3, FrameWire.get())
+        try client.request(3, HTTP2TestPeer.get())
         #expect(try client.next(.reset, on: 3).number(at: 0) == refusedStream)
         backend.go()
         #expect(try client.response(1).text == "ok")
@@ -110,7 +110,7 @@ extension TestGateway {
     fileprivate func takeIn(_ departing: DepartingConnections) {
         pool.takeIn(
             departing.take().map { socket in
-                ArrivingConnection(
+                MigratedConnection(
                     socket, local: Socket.localAddress(of: socket.descriptor)!,
                     peer: Socket.peerAddress(of: socket.descriptor)!)
             })

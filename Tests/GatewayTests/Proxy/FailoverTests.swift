@@ -100,7 +100,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        #expect(throws: Wire.Failure.closed("only this")) { try client.get() }
+        #expect(throws: TestSocket.TransferError.closed("only this")) { try client.get() }
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
@@ -112,7 +112,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         let whole = try client.rest()
         #expect(whole.count > 3_000_000 && whole.count < 3_001_000)
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
@@ -122,13 +122,13 @@ import Testing
         let backend = try TestBackend { wire, backend in
             _ = try wire.message()
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 90000000\r\n\r\n")
-            defer { backend.record(Wire.Message(startLine: "lost", fields: [], body: [], rawBody: [])) }
+            defer { backend.record(TestSocket.Message(startLine: "lost", fields: [], body: [], rawBody: [])) }
             try wire.send(repeating: 120, count: 90_000_000)
         }
         let gateway = try TestGateway([backend.address])
         do {
             let client = try gateway.connect()
-            try client.send(Wire.get)
+            try client.send(TestSocket.get)
             _ = try client.bytes(count: 1_000_000)
         }
         #expect(gateway.wait { backend.requests.count == 1 })
@@ -144,7 +144,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        #expect(throws: Wire.Failure.self) { try client.get() }
+        #expect(throws: TestSocket.TransferError.self) { try client.get() }
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })
     }
 
@@ -196,7 +196,7 @@ import Testing
         let gateway = try TestGateway([backend.address])
         do {
             let client = try gateway.connect()
-            try client.send(Wire.get)
+            try client.send(TestSocket.get)
             #expect(gateway.wait { backend.requests.count == 1 })
             #expect(gateway.activeRequests(backend.address) == 1)
             client.resetOnClose()

@@ -9,7 +9,7 @@ import Testing
 /// Sends malformed bytes to a TLS listener. Each connection must be closed and counted once, nothing may leak, and the
 /// next client must be served.
 @Suite struct HostileHandshakeTests {
-    private func gateway(_ secrets: TestSecrets, _ engine: EngineChoice, _ backend: TestBackend) throws -> TestGateway {
+    private func gateway(_ secrets: TestPKI, _ engine: EngineKind, _ backend: TestBackend) throws -> TestGateway {
         var options = ProxyOptions(limits: TestGateway.limits)
         options.engine = engine
         return try TestGateway(
@@ -17,16 +17,16 @@ import Testing
     }
 
     /// Returns the first flight of a TLS client.
-    private func greeting(_ secrets: TestSecrets) throws -> [UInt8] {
+    private func greeting(_ secrets: TestPKI) throws -> [UInt8] {
         var bytes: [UInt8] = []
-        let end = try SecureEnd(secrets.client("test"))
+        let end = try TLSTestPeer(secrets.client("test"))
         try? end.shakeHands(send: { bytes += $0 }, receive: { [] })
         return bytes
     }
 
-    @Test(arguments: EngineBench.engines, [UInt64(1), 2, 3])
-    func damagedGreetingsEndAndAreCounted(engine: EngineChoice, seed: UInt64) throws {
-        let secrets = try TestSecrets()
+    @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
+    func damagedGreetingsEndAndAreCounted(engine: EngineKind, seed: UInt64) throws {
+        let secrets = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(secrets, engine, backend)
         let greeting = try greeting(secrets)
@@ -34,7 +34,7 @@ import Testing
         var random = RandomSource(seed: seed)
         let attempts = 60
         for _ in 0..<attempts {
-            let wire = try Wire(to: gateway.address)
+            let wire = try TestSocket(to: gateway.address)
             try? wire.sendRaw(Self.damage(greeting, &random))
             wire.finishPastTLS()
             _ = try? wire.rest()
@@ -66,15 +66,15 @@ import Testing
     }
 
     /// After the handshake, a record that cannot be decrypted closes the connection, and its content is not served.
-    @Test(arguments: EngineBench.engines, [UInt64(1), 2, 3])
-    func damagedRecordsEndTheConnection(engine: EngineChoice, seed: UInt64) throws {
-        let secrets = try TestSecrets()
+    @Test(arguments: EngineHarness.engines, [UInt64(1), 2, 3])
+    func damagedRecordsEndTheConnection(engine: EngineKind, seed: UInt64) throws {
+        let secrets = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(secrets, engine, backend)
         var random = RandomSource(seed: seed)
         for _ in 0..<20 {
-            let wire = try Wire(to: gateway.address)
-            let end = try SecureEnd(secrets.client())
+            let wire = try TestSocket(to: gateway.address)
+            let end = try TLSTestPeer(secrets.client())
             try wire.secure(end)
             #expect(try wire.get().text == "one")
             var record = try end.encrypt(Array("GET /damaged HTTP/1.1\r\nHost: test\r\n\r\n".utf8))
@@ -89,9 +89,9 @@ import Testing
     }
 
     /// A TLS 1.2 client may not renegotiate, because of CVE-2009-3555 and the CPU cost.
-    @Test(arguments: EngineBench.engines)
-    func renegotiationIsRefused(engine: EngineChoice) throws {
-        let secrets = try TestSecrets()
+    @Test(arguments: EngineHarness.engines)
+    func renegotiationIsRefused(engine: EngineKind) throws {
+        let secrets = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(secrets, engine, backend)
         let context = try #require(SSL_CTX_new(TLS_client_method()))

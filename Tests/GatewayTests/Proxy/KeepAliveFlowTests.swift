@@ -50,7 +50,7 @@ import Testing
                 try wire.send("HTTP/1.1 \(status)\r\nContent-Length: 0\r\n\r\n")
             }
         }
-        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyPauses(rest: .seconds(60)))
+        let options = ProxyOptions(limits: TestGateway.limits, pauses: ProxyTimings(rest: .seconds(60)))
         let gateway = try TestGateway([backend.address], options: options)
         let client = try gateway.connect()
         #expect(try client.get("/304").status == 304)
@@ -59,7 +59,7 @@ import Testing
     }
 
     /// The backend sends extra bytes after the end of its response, in a separate packet.
-    @Test(arguments: EngineBench.engines) func whoSaysTooMuchGetsOneRequestAConnection(engine: EngineChoice) throws {
+    @Test(arguments: EngineHarness.engines) func whoSaysTooMuchGetsOneRequestAConnection(engine: EngineKind) throws {
         let backend = try TestBackend { wire, backend in
             while true {
                 let number = backend.requests.count
@@ -81,7 +81,7 @@ import Testing
     }
 
     /// The surplus bytes arrive after the next request has already been sent on the connection.
-    @Test(arguments: EngineBench.engines) func whatCanNotBeReadIsNobodysAnswer(engine: EngineChoice) throws {
+    @Test(arguments: EngineHarness.engines) func whatCanNotBeReadIsNobodysAnswer(engine: EngineKind) throws {
         let backend = try TestBackend { wire, backend in
             while true {
                 backend.record(try wire.message())

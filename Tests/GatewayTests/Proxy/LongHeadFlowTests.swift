@@ -20,12 +20,12 @@ import Testing
         })
     }
 
-    @Test(arguments: EngineBench.engines, [false, true])
-    func aTicketGoesThereAndBack(engine: EngineChoice, isSecured: Bool) throws {
+    @Test(arguments: EngineHarness.engines, [false, true])
+    func aTicketGoesThereAndBack(engine: EngineKind, isSecured: Bool) throws {
         let backend = try Self.echo()
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address], clients: Self.clients()),
-            options: ProxyOptions(limits: TestGateway.limits, engine: engine), secrets: isSecured ? TestSecrets() : nil)
+            options: ProxyOptions(limits: TestGateway.limits, engine: engine), secrets: isSecured ? TestPKI() : nil)
         let client = try gateway.connect()
         for _ in 0..<3 {
             let response = try client.get(fields: "X-Ticket: \(Self.ticket)\r\n")
@@ -40,7 +40,7 @@ import Testing
     @Test func theLastRecordMayEndAHeadThatWasNeverCollected() throws {
         let backend = try Self.echo()
         let gateway = try TestGateway(
-            TestGateway.configuration([backend.address], clients: Self.clients()), secrets: TestSecrets())
+            TestGateway.configuration([backend.address], clients: Self.clients()), secrets: TestPKI())
         let client = try gateway.connect()
         let piece = String(repeating: "x", count: 16_000)
         try client.send("GET / HTTP/1.1\r\nHost: test\r\nX-Ticket: \(piece)")
@@ -58,7 +58,7 @@ import Testing
         let value = String(repeating: "y", count: 1000)
         let fields = (0..<990).map { "X-\($0): \(value)\r\n" }.joined()
         let body = String(repeating: "b", count: 50_000)
-        try client.send("POST / HTTP/1.1\r\nHost: test\r\n\(fields)Content-Length: 50000\r\n\r\n\(body)\(Wire.get)")
+        try client.send("POST / HTTP/1.1\r\nHost: test\r\n\(fields)Content-Length: 50000\r\n\r\n\(body)\(TestSocket.get)")
         let response = try client.message()
         #expect(response.text == body)
         #expect(response["X-989"] == value)

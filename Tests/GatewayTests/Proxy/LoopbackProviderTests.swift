@@ -7,7 +7,7 @@ import VirtualIP
 private let address = IPAddress("127.0.0.100")!
 
 /// A stand-in for the worker pool that records which listeners are open.
-private final class Pool {
+private final class FakeWorkerPool {
     var open: [ListenerID: SocketAddress] = [:]
     var taken: Set<UInt16> = []
     private var next = 0
@@ -30,7 +30,7 @@ private final class Pool {
 }
 
 @Suite struct LoopbackProviderTests {
-    private let pool = Pool()
+    private let pool = FakeWorkerPool()
 
     private func provider(_ ports: [UInt16]) -> LoopbackProvider {
         let provider = LoopbackProvider(listeners: pool.listeners())

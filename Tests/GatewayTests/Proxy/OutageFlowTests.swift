@@ -18,7 +18,7 @@ import Testing
 
     fileprivate static let post = "POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 5\r\n\r\nhello"
 
-    @Test(arguments: [(Wire.get, 2, 1), (Wire.get, 0, 1), (OutageFlowTests.post, 0, 1), (OutageFlowTests.post, 2, 3)])
+    @Test(arguments: [(TestSocket.get, 2, 1), (TestSocket.get, 0, 1), (OutageFlowTests.post, 0, 1), (OutageFlowTests.post, 2, 3)])
     func aRequestWaitsUntilItsBackendIsBack(request: String, retries: Int, backends: Int) throws {
         let places = (0..<backends).map { _ in freeAddress() }
         let configuration = configuration(places, retries: retries)
@@ -62,7 +62,7 @@ import Testing
         let place = freeAddress()
         let gateway = try TestGateway(configuration([place]))
         let key = BackendKey(upstream: "main", address: place)
-        gateway.registry.runtime(key)?.counters.pointee.noteUnreachable(at: .now() - Outage.beginning)
+        gateway.registry.runtime(key)?.counters.pointee.noteUnreachable(at: .now() - OutageProber.beginning)
         let client = try gateway.connect()
         for _ in 0..<5 { #expect([502, 503].contains(try client.get().status)) }
         #expect(gateway.measures.waitedTooLong == 0)
@@ -77,7 +77,7 @@ import Testing
         let places = (0..<40).map { _ in freeAddress() }
         let gateway = try TestGateway(configuration(places))
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         let backend = try TestBackend(named: "back", at: places[30])
         #expect(try client.message().text == "back")
@@ -88,10 +88,10 @@ import Testing
         let place = freeAddress()
         let gateway = try TestGateway(configuration([place], limits: LoadLimits(queue: 1)))
         let waiting = try gateway.connect()
-        try waiting.send(Wire.get)
+        try waiting.send(TestSocket.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         let refused = try (0..<8).map { _ in try gateway.connect() }
-        for client in refused { try client.send(Wire.get) }
+        for client in refused { try client.send(TestSocket.get) }
         #expect(gateway.wait { gateway.measures.refused >= 7 }, "one may come while the first one tries")
         let backend = try TestBackend(named: "back", at: place)
         #expect(try waiting.message().text == "back")
@@ -106,9 +106,9 @@ import Testing
         let place = freeAddress()
         let gateway = try TestGateway(configuration([place], limits: limits))
         let clients = try (0..<10).map { _ in try gateway.connect() }
-        for client in clients { try client.send(Wire.get) }
+        for client in clients { try client.send(TestSocket.get) }
         #expect(gateway.wait { gateway.measures.waiting >= clients.count - 1 })
-        let meter = Meter()
+        let meter = ConcurrencyMeter()
         let backend = try TestBackend(at: place) { _ in
             meter.enter()
             usleep(500)
@@ -123,7 +123,7 @@ import Testing
         let (old, new) = (freeAddress(), try TestBackend(named: "new"))
         let gateway = try TestGateway(configuration([old]))
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         gateway.publish(configuration([new.address]))
         #expect(try client.message().text == "new")
@@ -137,7 +137,7 @@ import Testing
         #expect(try client.get().text == "old")
         gateway.publish(configuration([]))
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         gateway.publish(configuration([new.address]))
         #expect(try client.message().text == "new")
@@ -151,7 +151,7 @@ import Testing
         let place = freeAddress()
         let gateway = try TestGateway(configuration([place]))
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.measures.waiting == 1 })
         gateway.publish(configuration([place])) { _ in false }
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })

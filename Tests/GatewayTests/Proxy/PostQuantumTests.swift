@@ -12,15 +12,15 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
     private static let serverShare: [UInt8] = [0x00, 0x33, 0x04, 0x64, 0x11, 0xec]
 
     /// The ClientHello no longer fits into one packet, so it also arrives in pieces.
-    @Test(arguments: EngineBench.engines, [100, 1 << 16])
-    func listeners(engine: EngineChoice, pieceSize: Int) throws {
-        let secrets = try TestSecrets()
+    @Test(arguments: EngineHarness.engines, [100, 1 << 16])
+    func listeners(engine: EngineKind, pieceSize: Int) throws {
+        let secrets = try TestPKI()
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]),
             options: ProxyOptions(limits: TestGateway.limits, engine: engine), secrets: secrets)
-        let wire = try Wire(to: gateway.address)
-        let client = try SecureEnd(secrets.client("test"))
+        let wire = try TestSocket(to: gateway.address)
+        let client = try TLSTestPeer(secrets.client("test"))
         var received: [UInt8] = []
         try client.shakeHands(
             send: { bytes in
@@ -37,22 +37,22 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
     }
 
     @Test func backends() throws {
-        let secrets = try TestSecrets()
+        let secrets = try TestPKI()
         try expectPostQuantum(secrets.client("test"), secrets.server())
     }
 
     @Test func peersWithASharedSecret() throws {
-        let secret = SharedSecret.random()
-        try expectPostQuantum(TLSClient(secret), TLSServer(secret))
+        let secret = PreSharedKey.random()
+        try expectPostQuantum(TLSClientContext(secret), TLSServerContext(secret))
     }
 
     @Test func nodes() throws {
-        let secrets = try TestSecrets()
+        let secrets = try TestPKI()
         let pair = secrets.pair("server")
-        let context = try TLSContext(
+        let context = try ClusterTLSContext(
             NodeCertificateFiles(authority: secrets.authorityFile, certificate: pair.certificate, key: pair.key))
-        let client = try TLSSession(context, .client)
-        let server = try TLSSession(context, .server)
+        let client = try BufferedTLSConnection(context, .client)
+        let server = try BufferedTLSConnection(context, .server)
         try client.begin()
         try server.begin()
         try Self.output(of: client).withUnsafeBytes { try server.receive($0) { _ in } }
@@ -62,11 +62,11 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
         #expect(received.contains(Self.serverShare))
     }
 
-    private func expectPostQuantum(_ client: TLSClient, _ server: TLSServer) throws {
-        let session = try TLSSession(dialling: "127.0.0.1", as: client)
+    private func expectPostQuantum(_ client: TLSClientContext, _ server: TLSServerContext) throws {
+        let session = try BufferedTLSConnection(dialling: "127.0.0.1", as: client)
         try session.begin()
         var sent: [UInt8] = []
-        try SecureEnd(serving: server).shakeHands(
+        try TLSTestPeer(serving: server).shakeHands(
             send: { bytes in
                 sent += bytes
                 try bytes.withUnsafeBytes { try session.receive($0) { _ in } }
@@ -74,7 +74,7 @@ private let libraryHasMLKEM = OpenSSL_version_num() >= 0x3050_0000
         #expect(sent.contains(Self.serverShare))
     }
 
-    private static func output(of session: TLSSession) -> [UInt8] {
+    private static func output(of session: BufferedTLSConnection) -> [UInt8] {
         var bytes: [UInt8] = []
         session.takeOutput { bytes += $0 }
         return bytes

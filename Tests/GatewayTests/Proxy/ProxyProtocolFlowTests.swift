@@ -19,13 +19,13 @@ import Testing
         options: ProxyOptions = ProxyOptions(limits: TestGateway.limits)
     ) throws -> TestGateway {
         let gateway = try TestGateway(configuration, options: options)
-        var plan = ListenerSettingsPlan()
+        var plan = ListenerSettingsMap()
         plan.set(ListenerSettings(server: try gateway.secrets?.server(), proxies: [proxies]), port: 0)
         gateway.pool.setSettings(plan)
         // Settings apply only to later connections. Once the workers reject this probe, they have the new settings.
         #expect(
             gateway.wait {
-                let probe = try? Wire(to: gateway.address)
+                let probe = try? TestSocket(to: gateway.address)
                 try? probe?.sendRaw(Array("X".utf8))
                 _ = probe?.hasInput(withinMilliseconds: 100)
                 return gateway.pool.statistics.refusedIntroductions.values.contains { $0 > 0 }
@@ -33,10 +33,10 @@ import Testing
         return gateway
     }
 
-    private func connect(_ gateway: TestGateway, _ header: [UInt8]) throws -> Wire {
-        let wire = try Wire(to: gateway.address)
+    private func connect(_ gateway: TestGateway, _ header: [UInt8]) throws -> TestSocket {
+        let wire = try TestSocket(to: gateway.address)
         try wire.sendRaw(header)
-        if let secrets = gateway.secrets { try wire.secure(SecureEnd(try secrets.client())) }
+        if let secrets = gateway.secrets { try wire.secure(TLSTestPeer(try secrets.client())) }
         return wire
     }
 
@@ -55,13 +55,13 @@ import Testing
     @Test func theHeaderMayComeByteByByteAndWithTheRequest() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(TestGateway.configuration([backend.address]))
-        let slow = try Wire(to: gateway.address)
+        let slow = try TestSocket(to: gateway.address)
         for byte in Self.binary { try slow.sendRaw([byte]) }
-        if let secrets = gateway.secrets { try slow.secure(SecureEnd(try secrets.client())) }
+        if let secrets = gateway.secrets { try slow.secure(TLSTestPeer(try secrets.client())) }
         #expect(try slow.get().text == "one")
         if gateway.secrets == nil {
-            let quick = try Wire(to: gateway.address)
-            try quick.send(Self.line + Wire.get + Wire.get)
+            let quick = try TestSocket(to: gateway.address)
+            try quick.send(Self.line + TestSocket.get + TestSocket.get)
             for _ in 0..<2 { #expect(try quick.message().text == "one") }
         }
         #expect(Set(backend.requests.compactMap { $0["X-Forwarded-For"] }).isSubset(of: ["192.0.2.7", "192.0.2.8"]))
@@ -70,18 +70,18 @@ import Testing
     @Test func whatIsNoHeaderIsRefusedAndCounted() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(TestGateway.configuration([backend.address]))
-        let cases: [(String, ProxyHeaderFault)] = [
-            (Wire.get, .missing), ("PROXY TCP4 nonsense\r\n", .malformed),
+        let cases: [(String, ProxyHeaderError)] = [
+            (TestSocket.get, .missing), ("PROXY TCP4 nonsense\r\n", .malformed),
             ("PROXY UNKNOWN" + String(repeating: " ", count: 200), .tooLong),
         ]
         for (text, fault) in cases {
             let before = gateway.pool.statistics.refusedIntroductions[fault] ?? 0
-            let client = try Wire(to: gateway.address)
+            let client = try TestSocket(to: gateway.address)
             try client.sendRaw(Array(text.utf8))
-            #expect(throws: Wire.Failure.self) { try client.message() }
+            #expect(throws: TestSocket.TransferError.self) { try client.message() }
             #expect(gateway.wait { (gateway.pool.statistics.refusedIntroductions[fault] ?? 0) > before })
         }
-        let half = try Wire(to: gateway.address)
+        let half = try TestSocket(to: gateway.address)
         try half.sendRaw(Array("PROXY TC".utf8))
         half.finish()
         #expect(gateway.wait { gateway.pool.statistics.refusedIntroductions[.aborted] == 1 })
@@ -92,9 +92,9 @@ import Testing
     @Test func onlyTrustedSourcesAreBelieved() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(TestGateway.configuration([backend.address]), proxies: Self.elsewhere)
-        let client = try Wire(to: gateway.address)
+        let client = try TestSocket(to: gateway.address)
         #expect(throws: (any Error).self) {
-            try client.sendRaw(Array((Self.line + Wire.get).utf8))
+            try client.sendRaw(Array((Self.line + TestSocket.get).utf8))
             _ = try client.message()
         }
         #expect(gateway.wait { (gateway.pool.statistics.refusedIntroductions[.untrustedSource] ?? 0) >= 2 })
@@ -106,10 +106,10 @@ import Testing
         var configuration = TestGateway.configuration([backend.address])
         configuration.clients.timeouts.requestHead = .milliseconds(100)
         let gateway = try gateway(configuration)
-        let client = try Wire(to: gateway.address)
+        let client = try TestSocket(to: gateway.address)
         try client.sendRaw(Array("PROXY ".utf8))
         #expect(gateway.wait { gateway.pool.statistics.refusedIntroductions[.timeout] == 1 })
-        #expect(throws: Wire.Failure.self) { try client.message() }
+        #expect(throws: TestSocket.TransferError.self) { try client.message() }
     }
 
     @Test func connectionsAreLimitedForWhomTheHeaderNames() throws {
@@ -139,10 +139,10 @@ import Testing
     @Test func drainedGatewaysCloseConnectionsThatNobodyIntroduced() throws {
         let backend = try TestBackend(named: "one")
         let gateway = try gateway(TestGateway.configuration([backend.address]))
-        let silent = try Wire(to: gateway.address)
+        let silent = try TestSocket(to: gateway.address)
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 1 })
         gateway.pool.stop(drainingUntil: .now() + .seconds(20))
-        #expect(throws: Wire.Failure.self) { try silent.message() }
+        #expect(throws: TestSocket.TransferError.self) { try silent.message() }
     }
 
     // PROXY headers sent to backends.

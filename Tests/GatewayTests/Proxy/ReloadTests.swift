@@ -14,7 +14,7 @@ import Testing
         let addresses = backends.map(\.address)
         let options = ProxyOptions(workers: 2, limits: TestGateway.limits)
         let gateway = try TestGateway(TestGateway.configuration([addresses[0]]), options: options)
-        let load = ReloadLoad(gateway.address)
+        let load = ReloadLoadGenerator(gateway.address)
         let threads = try (0..<4).map { number in
             try Thread(name: "client") { load.run(keepsConnection: number % 2 == 0) }
         }
@@ -42,18 +42,18 @@ import Testing
 
     /// Renews the certificate two hundred times under client load. Every handshake and request must succeed.
     @Test func noHandshakeFailsWhileCertificatesAreRenewed() throws {
-        let secrets = try TestSecrets()
+        let secrets = try TestPKI()
         let backend = try TestBackend(named: "one")
         let options = ProxyOptions(workers: 2, limits: TestGateway.limits)
         let gateway = try TestGateway(
             TestGateway.configuration([backend.address]), options: options, secrets: secrets)
-        let load = ReloadLoad(gateway.address, try secrets.client())
+        let load = ReloadLoadGenerator(gateway.address, try secrets.client())
         let threads = try (0..<4).map { number in
             try Thread(name: "client") { load.run(keepsConnection: number % 2 == 0) }
         }
         for number in 1...(2 * ReloadTests.reloads) {
             try secrets.issue("server", for: ["test", "renewal-\(number).test"])
-            var plan = ListenerSettingsPlan()
+            var plan = ListenerSettingsMap()
             plan.set(try secrets.settings(), port: 0)
             gateway.pool.setSettings(plan)
             let before = load.answered
@@ -97,7 +97,7 @@ import Testing
 }
 
 /// Sends requests until it is stopped or a client gets anything other than status 200.
-private final class ReloadLoad: Sendable {
+private final class ReloadLoadGenerator: Sendable {
     private struct State {
         var answered = 0
         var failure: String?
@@ -106,17 +106,17 @@ private final class ReloadLoad: Sendable {
 
     private let address: SocketAddress
     /// Nil for plain-text connections.
-    private let client: TLSClient?
+    private let client: TLSClientContext?
     private let state = Mutex(State())
 
-    init(_ address: SocketAddress, _ client: TLSClient? = nil) {
+    init(_ address: SocketAddress, _ client: TLSClientContext? = nil) {
         self.address = address
         self.client = client
     }
 
-    private func connect() throws -> Wire {
-        let wire = try Wire(to: address)
-        if let client { try wire.secure(SecureEnd(client)) }
+    private func connect() throws -> TestSocket {
+        let wire = try TestSocket(to: address)
+        if let client { try wire.secure(TLSTestPeer(client)) }
         return wire
     }
 

@@ -79,7 +79,7 @@ import Testing
         }
         let gateway = try gateway([slow], retry: RetryPolicy(tryTimeout: .milliseconds(10)))
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.failures(slow.address) == 1 }, "the attempt's time is over")
         slow.go()
         #expect(try client.message().text == "late")
@@ -169,7 +169,7 @@ import Testing
     }
 }
 
-extension Wire {
+extension TestSocket {
     fileprivate func post() throws -> Message {
         try send("POST / HTTP/1.1\r\nHost: test\r\nContent-Length: 0\r\n\r\n")
         return try message()

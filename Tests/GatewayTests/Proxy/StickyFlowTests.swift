@@ -10,7 +10,7 @@ import Testing
         return configuration
     }
 
-    private func cookie(_ response: Wire.Message) throws -> String {
+    private func cookie(_ response: TestSocket.Message) throws -> String {
         let field = try #require(response["set-cookie"])
         #expect(field.hasSuffix("; Path=/; HttpOnly; SameSite=Lax"))
         return String(field.prefix { $0 != ";" })

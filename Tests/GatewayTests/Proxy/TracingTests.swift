@@ -22,7 +22,7 @@ import Testing
     }
 
     /// Sends a request with these fields and returns the request that the backend receives.
-    private func seen(_ fields: String, _ tracing: TracingPolicy, isTrusted: Bool = false) throws -> Wire.Message {
+    private func seen(_ fields: String, _ tracing: TracingPolicy, isTrusted: Bool = false) throws -> TestSocket.Message {
         let backend = try TestBackend(named: "one")
         let gateway = try TestGateway(configuration(backend, tracing, isTrusted: isTrusted))
         #expect(try gateway.connect().get(fields: fields).status == 200)
@@ -140,7 +140,7 @@ import Testing
     }
 
     /// Expects a trace that the gateway started, whose trace ID equals the request ID.
-    private func expectNewTrace(_ message: Wire.Message, flags: String = "01") {
+    private func expectNewTrace(_ message: TestSocket.Message, flags: String = "01") {
         #expect(message.all("traceparent").count == 1)
         let parts = message["traceparent"]?.split(separator: "-").map(String.init) ?? []
         guard parts.count == 4 else {

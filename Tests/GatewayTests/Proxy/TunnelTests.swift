@@ -51,7 +51,7 @@ import Testing
             _ = try wire.message(hasBody: false)
             try wire.send(TunnelTests.switching + "bye")
             wire.finish()
-            backend.record(Wire.Message(startLine: "", fields: [], body: try wire.rest(), rawBody: []))
+            backend.record(TestSocket.Message(startLine: "", fields: [], body: try wire.rest(), rawBody: []))
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()

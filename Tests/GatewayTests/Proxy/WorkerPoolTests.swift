@@ -57,14 +57,14 @@ import Testing
         }
         let gateway = try TestGateway([slow.address])
         let waiting = try gateway.connect()
-        try waiting.send(Wire.get)
+        try waiting.send(TestSocket.get)
         #expect(gateway.wait { slow.requests.count == 1 })
         gateway.publish(TestGateway.configuration([one.address]))
         let client = try gateway.connect()
         #expect(gateway.wait { (try? client.get().text) == "one" })
         // The in-flight request still uses the first table.
         #expect(gateway.pool.oldestAdoptedGeneration == 1)
-        slow.record(Wire.Message(startLine: "", fields: [], body: [], rawBody: []))
+        slow.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
         #expect(try waiting.message().text == "slow")
         #expect(gateway.wait { gateway.pool.oldestAdoptedGeneration == gateway.publishedGeneration })
         // The connection to the slow backend is closed, because that backend is not in the new table.
@@ -93,13 +93,13 @@ import Testing
         let idle = try gateway.connect()
         let busy = try gateway.connect()
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 2 })
-        try busy.send(Wire.get)
+        try busy.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
         let pool = gateway.pool
         let stopper = try Thread(name: "stopper") { pool.stop(drainingUntil: .now() + .seconds(10)) }
         #expect(try idle.rest().isEmpty)
         #expect(throws: SystemError.self) { try gateway.connect() }
-        backend.record(Wire.Message(startLine: "", fields: [], body: [], rawBody: []))
+        backend.record(TestSocket.Message(startLine: "", fields: [], body: [], rawBody: []))
         let response = try busy.message()
         #expect(response.text == "last")
         #expect(response["Connection"] == "close")
@@ -136,7 +136,7 @@ import Testing
         }
         let gateway = try TestGateway([backend.address])
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
         gateway.pool.stop(drainingUntil: .now() + .milliseconds(50))
         #expect(try client.rest().isEmpty)
@@ -237,7 +237,7 @@ import Testing
         let timeouts = ClientTimeouts(write: .milliseconds(100))
         let gateway = try TestGateway([backend.address], clients: ClientPolicy(timeouts: timeouts))
         let client = try gateway.connect(receiveBuffer: 16 << 10)
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         #expect(gateway.wait { gateway.pool.statistics.bytesSent > 0 })
         #expect(gateway.wait { gateway.pool.statistics.clientConnections == 0 })
         #expect(gateway.wait { gateway.activeRequests(backend.address) == 0 })

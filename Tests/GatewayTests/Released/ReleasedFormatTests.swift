@@ -24,25 +24,25 @@ import VirtualIP
 
     /// For each kind of sample, a function that decodes the bytes and encodes them again.
     private static let formats: [String: @Sendable ([UInt8]) throws -> [UInt8]] = [
-        "command": { try Command(decoding: $0).encoded() },
+        "command": { try ClusterCommand(decoding: $0).encoded() },
         "change": { try ReplicatedState.Change(decoding: $0).encoded() },
         "state": { try ReplicatedState(decoding: $0).encoded() },
         "report": { try NodeReport(decoding: $0).encoded() },
-        "note": { try MigrationNote(decoding: $0).encoded() },
-        "records": { try ConnectionRecords(decoding: $0).encoded() },
+        "note": { try MigrationMessage(decoding: $0).encoded() },
+        "records": { try ConnectionRecordBatch(decoding: $0).encoded() },
         "legacy": { try OrphanList(decoding: $0).encoded() },
-        "order": { try GuardOrder(decoding: $0).encoded() },
+        "order": { try GuardCommand(decoding: $0).encoded() },
         "guard-report": { try GuardReport(decoding: $0).encoded() },
         "upgrade": { try UpgradeMessage(decoding: $0).encoded() },
         "notice": { bytes in
-            let key = NoticeKey(first: 1, second: 2)
-            return try #require(ReleaseNotice(bytes) { _ in key }).encoded(key: key)
+            let key = NoticeSigningKey(first: 1, second: 2)
+            return try #require(AddressReleaseNotice(bytes) { _ in key }).encoded(key: key)
         },
         "frame": { bytes in
-            var parser = FrameParser()
-            parser.bodyLimit = Frame.bodyLimit
+            var parser = PeerFrameParser()
+            parser.bodyLimit = PeerFrame.bodyLimit
             parser.append(bytes)
-            return try FrameBody.decode(try #require(try parser.next())).encoded()
+            return try PeerFrameBody.decode(try #require(try parser.next())).encoded()
         },
     ]
 

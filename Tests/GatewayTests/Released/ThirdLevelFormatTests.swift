@@ -6,7 +6,7 @@ import Testing
 /// Checks the formats that version 0.2.0 introduced, byte for byte.
 @Suite struct ThirdLevelFormatTests {
     @Test func theCommandThatRaisesTheLevelAndTheStateAfterIt() throws {
-        let command = Command.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))
+        let command = ClusterCommand.raiseLevel(.third, author: "a", at: WallTime(millisecondsSince1970: 7))
         #expect(command.encoded() == [5, 18, 3, 1, 0, 0, 0, 97, 7, 0, 0, 0, 0, 0, 0, 0])
         var state = ClusterState()
         _ = state.apply(command)

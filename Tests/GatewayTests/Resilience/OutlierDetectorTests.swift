@@ -54,7 +54,7 @@ import Testing
 
     @Test func aBackendThatFailsMoreThanTheOthersIsEjected() throws {
         var detector = OutlierDetector()
-        func tallies(_ failures: [Int], requests: Int) -> [OutlierDetector.Tally] {
+        func tallies(_ failures: [Int], requests: Int) -> [OutlierDetector.BackendStats] {
             failures.enumerated().map { .init(backend: UInt32($0), requests: requests, failures: $1) }
         }
         #expect(detector.isComparisonDue(at: at(0)))
@@ -70,7 +70,7 @@ import Testing
         var detector = OutlierDetector()
         func compare(_ parts: [(requests: Int, failures: Int)], _ seconds: Int) -> [OutlierDetector.Ejection] {
             let tallies = parts.enumerated().map {
-                OutlierDetector.Tally(backend: UInt32($0), requests: $1.requests, failures: $1.failures)
+                OutlierDetector.BackendStats(backend: UInt32($0), requests: $1.requests, failures: $1.failures)
             }
             return detector.compare(tallies, policy, at: at(seconds))
         }
@@ -94,7 +94,7 @@ import Testing
         let most = policy.maximumPercent == 0 ? 0 : min(count - 1, max(1, count * policy.maximumPercent / 100))
         var detector = OutlierDetector()
         var until = [Instant](repeating: .zero, count: count)
-        var tallies = (0..<count).map { OutlierDetector.Tally(backend: UInt32($0), requests: 0, failures: 0) }
+        var tallies = (0..<count).map { OutlierDetector.BackendStats(backend: UInt32($0), requests: 0, failures: 0) }
         var rows = [Int](repeating: 0, count: count)
         var now = Instant(nanoseconds: 1)
         for _ in 0..<5_000 {

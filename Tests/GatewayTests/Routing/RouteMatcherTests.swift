@@ -7,7 +7,7 @@ import Testing
     private func find(
         _ routes: [Route], _ address: String, method: String = "GET", headers: [String] = [], listener: String = "web"
     ) throws -> String? {
-        let request = try SampleRequest(method: method, address: address, headers: headers)
+        let request = try SyntheticRequest(method: method, address: address, headers: headers)
         return RouteFinder(routes).find(request, listener: listener).map { routes[$0.route].upstreams[0] }
     }
 

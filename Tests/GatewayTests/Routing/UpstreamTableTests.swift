@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 /// Builds routing tables as the control thread does, and picks backends from them as a worker does.
-private struct Picking: ~Copyable {
+private struct BalancerHarness: ~Copyable {
     var registry = RuntimeRegistry(firstStep: 0, workers: 1)
     var random = RandomSource(seed: 42)
     var generation: UInt64 = 0
@@ -14,7 +14,7 @@ private struct Picking: ~Copyable {
         doubted: Set<Int> = [], now: Instant = .zero, usable: (Int) -> Bool = { _ in true }
     ) -> RoutingTable {
         let backends = weights.enumerated().map { index, weight in
-            Backend(address: Picking.address(index), weight: weight, isBackup: backups.contains(index))
+            Backend(address: BalancerHarness.address(index), weight: weight, isBackup: backups.contains(index))
         }
         let configuration = GatewayConfiguration(
             listeners: [Listener(name: "web", port: 80)], routes: [Route(path: "/", upstream: "app")],
@@ -22,7 +22,7 @@ private struct Picking: ~Copyable {
         generation += 1
         return RoutingTable(
             configuration, generation: generation, registry: &registry, oldestAdopted: generation, now: now,
-            doubted: Set(doubted.map { BackendKey(upstream: "app", address: Picking.address($0)) })
+            doubted: Set(doubted.map { BackendKey(upstream: "app", address: BalancerHarness.address($0)) })
         ) { key in usable(Int(key.address.port) - 1) }
     }
 
@@ -48,7 +48,7 @@ private struct Picking: ~Copyable {
 
 @Suite struct UpstreamTableTests {
     @Test func roundRobinGoesRoundAndKeepsItsPlaceOverTables() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let first = picking.table(.roundRobin, weights: [1, 1, 1])
         #expect(picking.picks(first, 4) == [0, 1, 2, 0])
         let second = picking.table(.roundRobin, weights: [1, 1, 1])
@@ -56,13 +56,13 @@ private struct Picking: ~Copyable {
     }
 
     @Test func weightedFollowsTheWeights() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.weighted, weights: [5, 1, 1])
         #expect(picking.picks(table, 7) == [0, 0, 1, 0, 2, 0, 0])
     }
 
     @Test func randomFollowsTheWeights() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.random, weights: [6, 3, 1])
         let picks = picking.picks(table, 10_000)
         let shares = (0..<3).map { choice in Double(picks.filter { $0 == choice }.count) / 10_000 }
@@ -70,7 +70,7 @@ private struct Picking: ~Copyable {
     }
 
     @Test func leastConnectionsComparesLoadForWeight() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.leastConnections, weights: [2, 1, 1])
         let slots = table.upstreams[0].backends
         // The loads divided by weight, including the new request, are 3/2, 1/1 and 3/1.
@@ -83,13 +83,13 @@ private struct Picking: ~Copyable {
     }
 
     @Test func leastConnectionsSharesTies() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.leastConnections, weights: [1, 1, 1])
         #expect(Set(picking.picks(table, 3)) == [0, 1, 2])
     }
 
     @Test func aClientKeepsItsBackendAndComesBackToIt() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let all = picking.table(.ipHash, weights: [1, 1, 1, 1])
         let without = picking.table(.ipHash, weights: [1, 1, 1, 1]) { $0 != 2 }
         for client in (1...500).map({ mix($0) }) {
@@ -102,7 +102,7 @@ private struct Picking: ~Copyable {
 
     @Test(arguments: BalancingAlgorithm.allCases)
     func neverAnUnusableOrTriedBackend(algorithm: BalancingAlgorithm) {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(algorithm, weights: [1, 2, 3, 4]) { $0 != 1 }
         for client in (0..<50).map({ mix($0) }) {
             let picks = picking.picks(table, 5, client: client, tried: [3])
@@ -115,7 +115,7 @@ private struct Picking: ~Copyable {
 
     @Test(arguments: BalancingAlgorithm.allCases)
     func ejectedBackendsAreUsedOnlyWhenThereIsNoOther(algorithm: BalancingAlgorithm) {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(algorithm, weights: [1, 1])
         table.upstreams[0].backends[0].counters.pointee.avoid(until: Instant(nanoseconds: 10))
         for client in (0..<20).map({ mix($0) }) {
@@ -137,11 +137,11 @@ private struct Picking: ~Copyable {
     }
 
     @Test func whatIsLeftWhenNoneTakesARequestInItsTurn() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.roundRobin, weights: [1, 1, 1], backups: [2]) { $0 != 1 }
         let upstream = table.upstreams[0]
         let (primary, backup) = (upstream.backends[0].counters, upstream.backends[2].counters)
-        func remainder(tried: [Int32] = []) -> Remainder {
+        func remainder(tried: [Int32] = []) -> BackendFallback {
             var attempts = TriedBackends()
             for backend in tried { attempts.insert(backend) }
             return upstream.remainder(from: 7, tried: attempts)
@@ -167,7 +167,7 @@ private struct Picking: ~Copyable {
     /// A backend that health checks cannot reach is probed by one request instead of receiving all. It is marked
     /// unreachable only once, so the next table does not delay requests after one has succeeded.
     @Test func whatChecksDoNotReachIsAnOutageUntilARequestGetsThrough() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         _ = picking.table(.roundRobin, weights: [1])
         let start = Instant(nanoseconds: 5)
         let doubted = picking.table(.roundRobin, weights: [1], doubted: [0], now: start)
@@ -178,12 +178,12 @@ private struct Picking: ~Copyable {
     }
 }
 
-@Suite struct StandInTests {
+@Suite struct BackendSelectionTests {
     private static let second = Instant(nanoseconds: 1_000_000_000)
 
     @Test(arguments: BalancingAlgorithm.allCases)
     func backupsAreUsedOnlyWhenNoPrimaryIsAvailable(algorithm: BalancingAlgorithm) {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(algorithm, weights: [1, 1, 1, 1], backups: [2, 3])
         let counters = table.upstreams[0].backends.map(\.counters)
         func clients(_ tried: [Int] = []) -> Set<Int> {
@@ -204,7 +204,7 @@ private struct Picking: ~Copyable {
 
     @Test(arguments: BalancingAlgorithm.allCases)
     func aBackendThatComesBackGetsMoreAndMore(algorithm: BalancingAlgorithm) {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let start = Nanoseconds.seconds(100)
         _ = picking.table(algorithm, weights: [1, 1], slowStart: start)
         _ = picking.table(algorithm, weights: [1, 1], slowStart: start) { $0 == 0 }
@@ -220,7 +220,7 @@ private struct Picking: ~Copyable {
     }
 
     @Test func anEjectedBackendComesBackSlowlyAndClientsOfIPHashOnlyOnce() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.ipHash, weights: [1, 1], slowStart: .seconds(100))
         let clients = (0..<500).map { mix($0) }
         let homes = clients.filter { picking.picks(table, 1, client: $0) == [1] }
@@ -238,7 +238,7 @@ private struct Picking: ~Copyable {
     }
 
     @Test func ofTwoTheOneWithFewerRequestsForItsWeight() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.leastRequestP2C, weights: [2, 1])
         let counters = table.upstreams[0].backends.map(\.counters)
         counters[0].pointee.activeRequests.add(2, ordering: .relaxed)
@@ -250,7 +250,7 @@ private struct Picking: ~Copyable {
     }
 
     @Test func ofTwoTheOneThatAnswersSooner() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let table = picking.table(.peakEWMA, weights: [1, 1])
         let counters = table.upstreams[0].backends.map(\.counters)
         counters[0].pointee.observe(.milliseconds(10), at: Self.second)
@@ -263,11 +263,11 @@ private struct Picking: ~Copyable {
 
 @Suite struct RuntimeRegistryTests {
     @Test func aBackendKeepsItsCountersWhileItIsNamedOrBusy() {
-        var picking = Picking()
+        var picking = BalancerHarness()
         let first = picking.table(.roundRobin, weights: [1, 1])
         let counters = first.upstreams[0].backends[1].counters
         counters.pointee.activeRequests.add(1, ordering: .relaxed)
-        let key = BackendKey(upstream: "app", address: Picking.address(1))
+        let key = BackendKey(upstream: "app", address: BalancerHarness.address(1))
 
         _ = picking.table(.roundRobin, weights: [1])
         _ = picking.table(.roundRobin, weights: [1])

@@ -5,7 +5,7 @@ import Testing
 @Suite struct CachePurgeTests {
     private static let stamp = WallTime(millisecondsSince1970: 7)
 
-    private func purge(_ purge: CachePurge) -> Command {
+    private func purge(_ purge: CachePurge) -> ClusterCommand {
         .purgeCache(CachePurgeChange(purge, author: "anna", at: Self.stamp))
     }
 
@@ -18,15 +18,15 @@ import Testing
         #expect(state.cachePurges.behind(4) == [])
         #expect(state.journal.entries.last?.event.description == "everything purged from the caches by anna")
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        for _ in 0..<CachePurges.Limit.kept { _ = state.apply(purge(.tag("a"))) }
+        for _ in 0..<CachePurgeHistory.Limit.kept { _ = state.apply(purge(.tag("a"))) }
         #expect(state.cachePurges.behind(3) == [.all], "not all are kept")
-        #expect(state.cachePurges.behind(4).count == CachePurges.Limit.kept)
+        #expect(state.cachePurges.behind(4).count == CachePurgeHistory.Limit.kept)
         #expect(try ClusterState(decoding: state.encoded()) == state)
     }
 
     @Test(arguments: [CachePurge.all, .path("/a", host: "b.org"), .path("/a", host: nil), .tag("a")])
     func commandsAreReadAsTheyWereWritten(one: CachePurge) throws {
-        #expect(try Command(decoding: purge(one).encoded()) == purge(one) && purge(one).neededLevel == .second)
+        #expect(try ClusterCommand(decoding: purge(one).encoded()) == purge(one) && purge(one).neededLevel == .second)
     }
 
     @Test(arguments: [

@@ -12,19 +12,19 @@ private func key(_ number: Int, upstream: String = "a") -> BackendKey {
 
 private func configure(
     _ source: String = "{}", backends: [BackendKey] = [key(1), key(2)], expected: Revision? = nil
-) -> Command {
+) -> ClusterCommand {
     .applyConfiguration(
         ConfigurationChange(
             source: source, backends: backends, virtualAddresses: [IPAddress("192.0.2.1")!],
             expectedRevision: expected, author: "eva", at: stamp))
 }
 
-private func report(_ node: UInt64, _ backend: BackendKey, _ status: HealthStatus, _ reason: String = "") -> Command {
+private func report(_ node: UInt64, _ backend: BackendKey, _ status: HealthStatus, _ reason: String = "") -> ClusterCommand {
     let change = HealthReportChange.Change(backend, HealthVerdict(status, reason: reason))
     return .reportHealth(HealthReportChange(node: NodeID(node), changes: [change], at: stamp))
 }
 
-private func setMode(_ backend: BackendKey, _ mode: BackendMode) -> Command {
+private func setMode(_ backend: BackendKey, _ mode: BackendMode) -> ClusterCommand {
     .setBackendMode(BackendModeChange(backend: backend, mode: mode, author: "eva", at: stamp))
 }
 
@@ -70,7 +70,7 @@ private func configured() -> ClusterState {
         var state = ClusterState()
         for number in 1...30 { _ = state.apply(configure("\(number)")) }
         #expect(state.history.map(\.source) == (10...29).map { "\($0)" })
-        let large = String(repeating: "x", count: Command.Limit.releasedSourceBytes)
+        let large = String(repeating: "x", count: ClusterCommand.Limit.releasedSourceBytes)
         for _ in 1...14 { _ = state.apply(configure(large)) }
         #expect(state.history.count == 4)
         #expect(state.configuration?.source == large)
@@ -163,7 +163,7 @@ private func configured() -> ClusterState {
         #expect(
             state.apply(setMode(key(1, upstream: "b"), .disabled)) == .refused(.unknownUpstream("b")))
         #expect(state == before)
-        #expect(Refusal.unknownBackend(key(9)).description == "upstream a has no backend 10.0.0.9:80")
+        #expect(CommandRefusal.unknownBackend(key(9)).description == "upstream a has no backend 10.0.0.9:80")
     }
 
     @Test func modeIsSetOnce() {
@@ -175,7 +175,7 @@ private func configured() -> ClusterState {
 
     @Test func leadersOfOldTermsAreRefused() {
         var state = ClusterState()
-        func elected(_ node: UInt64, _ term: UInt64) -> Command {
+        func elected(_ node: UInt64, _ term: UInt64) -> ClusterCommand {
             .leaderElected(LeaderRecord(node: NodeID(node), term: Term(term), at: stamp))
         }
         #expect(state.apply(elected(1, 5)) == .applied)
@@ -186,7 +186,7 @@ private func configured() -> ClusterState {
 
     @Test func releaseIsFinalInItsTerm() {
         var state = ClusterState()
-        func moved(_ holder: UInt64?, _ term: UInt64) -> Command {
+        func moved(_ holder: UInt64?, _ term: UInt64) -> ClusterCommand {
             .virtualAddressesMoved(VirtualAddressRecord(holder: holder.map(NodeID.init), term: Term(term), at: stamp))
         }
         #expect(state.apply(moved(1, 5)) == .applied)
@@ -200,7 +200,7 @@ private func configured() -> ClusterState {
 
     @Test func membersAreBounded() {
         var state = ClusterState()
-        func describe(_ number: Int) -> Command {
+        func describe(_ number: Int) -> ClusterCommand {
             let record = MemberRecord(
                 id: NodeID(UInt64(number)), name: "gw\(number)", raft: "", admin: "", version: "1.0")
             return .describeMember(record, at: stamp)

@@ -4,7 +4,7 @@ import Raft
 import Testing
 
 /// Generates random commands over a small set of names, so that the commands interact.
-private struct CommandSource {
+private struct RandomCommandGenerator {
     var random: RandomSource
     private var clock: Int64 = 0
 
@@ -24,7 +24,7 @@ private struct CommandSource {
         return HealthVerdict(status, reason: "reason \(random.below(2))")
     }
 
-    mutating func next(at revision: Revision) -> Command {
+    mutating func next(at revision: Revision) -> ClusterCommand {
         clock += 1
         let stamp = WallTime(millisecondsSince1970: clock)
         switch random.below(8) {
@@ -76,14 +76,14 @@ private func checkInvariants(_ state: ClusterState, _ comment: Comment) {
     /// One replica applies the commands directly. The other applies them after encoding and decoding, and occasionally
     /// restarts from its snapshot.
     @Test(arguments: 0..<8 as Range<UInt64>) func replicasStayEqual(seed: UInt64) throws {
-        var source = CommandSource(seed: seed)
+        var source = RandomCommandGenerator(seed: seed)
         var (one, two) = (ClusterState(), ClusterState())
         for step in 0..<300 {
             let comment: Comment = "seed \(seed), step \(step)"
             let command = source.next(at: one.revision)
             let before = one
             let outcome = one.apply(command)
-            #expect(two.apply(try Command(decoding: command.encoded())) == outcome, comment)
+            #expect(two.apply(try ClusterCommand(decoding: command.encoded())) == outcome, comment)
             // The states are compared outside `#expect`, which would print megabytes on failure.
             let isChanged = one != before
             switch outcome {

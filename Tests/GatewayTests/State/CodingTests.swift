@@ -11,7 +11,7 @@ private let other = BackendKey(upstream: "b", address: SocketAddress("[fd00::1]:
 private let newMember = MemberRecord(
     id: NodeID(4), name: "gw4", raft: "127.0.0.1:8104", admin: "127.0.0.1:8094", version: "")
 
-private let commands: [Command] = [
+private let commands: [ClusterCommand] = [
     .applyConfiguration(
         ConfigurationChange(
             source: "{ /* caf\u{e9} */ }", backends: [backend, other],
@@ -43,18 +43,18 @@ private let commands: [Command] = [
     .changeMember(MemberChange(.drain(NodeID(3)), author: "eva", at: stamp)),
     .changeMember(MemberChange(.undrain(NodeID(3)), author: "eva", at: stamp)),
     .forgetMembers([NodeID(3)], at: stamp),
-    .moveLeadership(LeadershipMove(to: NodeID(2), author: "eva", at: stamp)),
-    .moveLeadership(LeadershipMove(to: nil, author: "eva", at: stamp)),
-    .changeLoan(LoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
+    .moveLeadership(LeadershipTransferRequest(to: NodeID(2), author: "eva", at: stamp)),
+    .moveLeadership(LeadershipTransferRequest(to: nil, author: "eva", at: stamp)),
+    .changeLoan(AddressLoanChange(IPAddress("192.0.2.1")!, from: nil, to: .lent(NodeID(3)), term: Term(4))),
     .changeLoan(
-        LoanChange(
-            IPAddress("2001:db8::1")!, from: Loan(NodeID(2), isRecalled: true, isLong: true, number: 9), to: .short,
+        AddressLoanChange(
+            IPAddress("2001:db8::1")!, from: AddressLoan(NodeID(2), isRecalled: true, isLong: true, number: 9), to: .short,
             term: Term(4))),
 ]
 
-private func fault(in bytes: [UInt8]) -> DecodingFault? {
-    do throws(DecodingFault) {
-        _ = try Command(decoding: bytes)
+private func fault(in bytes: [UInt8]) -> BinaryDecodingError? {
+    do throws(BinaryDecodingError) {
+        _ = try ClusterCommand(decoding: bytes)
         return nil
     } catch {
         return error
@@ -62,11 +62,11 @@ private func fault(in bytes: [UInt8]) -> DecodingFault? {
 }
 
 @Suite struct CommandCodingTests {
-    @Test(arguments: commands) func roundTrip(command: Command) throws {
-        #expect(try Command(decoding: command.encoded()) == command)
+    @Test(arguments: commands) func roundTrip(command: ClusterCommand) throws {
+        #expect(try ClusterCommand(decoding: command.encoded()) == command)
     }
 
-    @Test(arguments: commands) func everyShorterFormIsTruncated(command: Command) {
+    @Test(arguments: commands) func everyShorterFormIsTruncated(command: ClusterCommand) {
         let bytes = command.encoded()
         for count in bytes.indices { #expect(fault(in: Array(bytes.prefix(count))) == .truncated(offset: count)) }
         #expect(fault(in: bytes + [0]) == .trailingBytes(offset: bytes.count))
@@ -82,15 +82,15 @@ private func fault(in bytes: [UInt8]) -> DecodingFault? {
         let long = "a" + String(repeating: piece, count: 1000)
         let verdict = HealthVerdict(.down, reason: long)
         #expect(long.hasPrefix(verdict.reason))
-        #expect(Command.Limit.reasonBytes - 3...Command.Limit.reasonBytes ~= verdict.reason.utf8.count)
-        let command = Command.setBackendMode(
+        #expect(ClusterCommand.Limit.reasonBytes - 3...ClusterCommand.Limit.reasonBytes ~= verdict.reason.utf8.count)
+        let command = ClusterCommand.setBackendMode(
             BackendModeChange(backend: backend, mode: .draining, author: long, at: stamp))
-        #expect(try Command(decoding: command.encoded()) == command)
+        #expect(try ClusterCommand(decoding: command.encoded()) == command)
     }
 
     @Test func hugeLengthsAreRefusedBeforeAnythingIsAllocated() {
         let huge: [UInt8] = [3, 7, 0xff, 0xff, 0xff, 0xff]
-        #expect(fault(in: huge) == .tooMany(what: "nodes", limit: Command.Limit.nodes, offset: 2))
+        #expect(fault(in: huge) == .tooMany(what: "nodes", limit: ClusterCommand.Limit.nodes, offset: 2))
     }
 
     @Test(arguments: 0..<200 as Range<UInt64>) func damageNeverTraps(seed: UInt64) {
@@ -101,7 +101,7 @@ private func fault(in bytes: [UInt8]) -> DecodingFault? {
                 bytes[Int(random.below(UInt32(bytes.count)))] = UInt8(truncatingIfNeeded: random.next())
             }
             var state = ClusterState()
-            if let damaged = try? Command(decoding: bytes) { _ = state.apply(damaged) }
+            if let damaged = try? ClusterCommand(decoding: bytes) { _ = state.apply(damaged) }
         }
     }
 }
@@ -129,11 +129,11 @@ private func fault(in bytes: [UInt8]) -> DecodingFault? {
     @Test func everyShorterFormIsAFault() {
         let bytes = state().encoded()
         for count in bytes.indices {
-            #expect(throws: DecodingFault.truncated(offset: count)) {
+            #expect(throws: BinaryDecodingError.truncated(offset: count)) {
                 try ClusterState(decoding: Array(bytes.prefix(count)))
             }
         }
-        #expect(throws: DecodingFault.unknownVersion(99)) { try ClusterState(decoding: [99]) }
+        #expect(throws: BinaryDecodingError.unknownVersion(99)) { try ClusterState(decoding: [99]) }
     }
 
     @Test(arguments: 0..<500 as Range<UInt64>) func damageNeverTraps(seed: UInt64) {

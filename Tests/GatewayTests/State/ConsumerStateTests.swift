@@ -5,7 +5,7 @@ import Testing
 @Suite struct ConsumerStateTests {
     private static let stamp = WallTime(millisecondsSince1970: 7)
 
-    private func change(_ name: String, _ change: ConsumerChange.Change) -> Command {
+    private func change(_ name: String, _ change: ConsumerChange.Change) -> ClusterCommand {
         .changeConsumer(ConsumerChange(name: name, change, author: "anna", at: Self.stamp))
     }
 
@@ -23,7 +23,7 @@ import Testing
         #expect(state.consumers.entries["mobile"]?.keys == [key], "groups change, keys stay")
         #expect(try ClusterState(decoding: state.encoded()) == state)
         #expect(!String(decoding: state.encoded(), as: UTF8.self).contains(secret.text))
-        let unknown = Refusal.consumer(.unknownKey("mobile", id: "gw_none"))
+        let unknown = CommandRefusal.consumer(.unknownKey("mobile", id: "gw_none"))
         #expect(state.apply(change("mobile", .removeKey(id: "gw_none"))) == .refused(unknown))
         #expect(state.apply(change("mobile", .removeKey(id: key.id))) == .applied)
         #expect(state.consumers.entries["mobile"]?.keys == [])
@@ -57,7 +57,7 @@ import Testing
         ]
         for one in changes {
             let command = change("mobile", one)
-            #expect(try Command(decoding: command.encoded()) == command && command.neededLevel == .second)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command && command.neededLevel == .second)
         }
     }
 

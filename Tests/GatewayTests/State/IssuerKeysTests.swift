@@ -12,11 +12,11 @@ import Testing
         WallTime(millisecondsSince1970: now.millisecondsSince1970 + Int64(hours * Double(hour)))
     }
 
-    private static func keys(_ id: String, _ key: [UInt8] = [1, 2, 3]) -> PublishedKeys {
-        PublishedKeys([PublishedKeys.Key(id: id, algorithm: "ES256", publicKey: key)])
+    private static func keys(_ id: String, _ key: [UInt8] = [1, 2, 3]) -> JWKS {
+        JWKS([JWKS.Key(id: id, algorithm: "ES256", publicKey: key)])
     }
 
-    private static func state(_ entries: [String: (PublishedKeys, WallTime)]) -> ClusterState {
+    private static func state(_ entries: [String: (JWKS, WallTime)]) -> ClusterState {
         var state = ClusterState()
         _ = state.apply(.raiseLevel(.second, author: "anna", at: now))
         for (url, entry) in entries {
@@ -28,7 +28,7 @@ import Testing
 
     @Test func theLeaderTellsWhatIsNews() {
         let state = Self.state(["a": (Self.keys("1"), Self.now)]).issuerKeys
-        func change(_ url: String, _ keys: PublishedKeys, read hours: Double) -> IssuerKeysChange? {
+        func change(_ url: String, _ keys: JWKS, read hours: Double) -> IssuerKeysChange? {
             state.change(to: [url: IssuerKeys.Entry(keys, at: Self.after(hours))], at: Self.after(hours))
         }
         #expect(change("a", Self.keys("1"), read: 0.5) == nil)
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test func onlySoManyAreKept() {
-        var entries: [String: (PublishedKeys, WallTime)] = [:]
+        var entries: [String: (JWKS, WallTime)] = [:]
         for index in 0..<IssuerKeys.Limit.issuers { entries["\(index)"] = (Self.keys("1"), Self.now) }
         var state = Self.state(entries)
         let more = IssuerKeysChange(url: "more", keys: Self.keys("1"), at: Self.now)
@@ -58,19 +58,19 @@ import Testing
     @Test func commandsSnapshotsAndNotesAreReadAsTheyWereWritten() throws {
         let state = Self.state(["a": (Self.keys("1"), Self.now), "b": (Self.keys("2"), Self.now)])
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = Command.changeIssuerKeys(IssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
+        let command = ClusterCommand.changeIssuerKeys(IssuerKeysChange(url: "a", keys: Self.keys("1"), at: Self.now))
         #expect(command.neededLevel == .second)
-        #expect(try Command(decoding: command.encoded()) == command)
-        let notes: [KeyNote] = [
+        #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        let notes: [JWKSMessage] = [
             .want(url: "a"), .answer(url: "a", IssuerKeys.Entry(Self.keys("1"), at: Self.now), .latest),
             .answer(url: "a", nil, .failed),
         ]
         for note in notes {
             let bytes = note.encoded()
-            #expect(NoteKind(of: bytes) == .issuerKeys)
-            #expect(try KeyNote(decoding: bytes) == note)
+            #expect(PeerMessageKind(of: bytes) == .issuerKeys)
+            #expect(try JWKSMessage(decoding: bytes) == note)
             for count in 0..<bytes.count {
-                #expect(throws: DecodingFault.self) { try KeyNote(decoding: Array(bytes[..<count])) }
+                #expect(throws: BinaryDecodingError.self) { try JWKSMessage(decoding: Array(bytes[..<count])) }
             }
         }
     }
@@ -83,22 +83,22 @@ import Testing
         )
         let jwk =
             "{\"kty\": \"EC\", \"crv\": \"P-256\", \"kid\": \"k\", \"alg\": \"ES256\", \"x\": \"\(x)\", \"y\": \"\(y)\"}"
-        let read = try TokenKeys(reading: Array("{\"keys\": [\(jwk)]}".utf8))
-        let told = try TokenKeys(try #require(PublishedKeys(read)))
-        #expect(PublishedKeys(told) == PublishedKeys(read))
+        let read = try VerificationKeySet(reading: Array("{\"keys\": [\(jwk)]}".utf8))
+        let told = try VerificationKeySet(try #require(JWKS(read)))
+        #expect(JWKS(told) == JWKS(read))
         let text = Array("signed".utf8)
         let signature = try key.signature(of: text)
         #expect(told.verify(signature, of: text, by: .es256, keyID: "k"))
         #expect(!told.verify(signature, of: text, by: .es256, keyID: "other"))
-        #expect(PublishedKeys(try TokenKeys(reading: Array(TestIssuer().keys.utf8))) == nil)
+        #expect(JWKS(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8))) == nil)
     }
 
     @Test func keysCountForADay() throws {
-        let settings = TokenSettings(keys: .url("http://id.test/"), algorithms: [.hs256])
-        let issuer = TokenIssuer(name: "accounts", settings)
-        let token = try #require(SignedToken(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
+        let settings = JWTSettings(keys: .url("http://id.test/"), algorithms: [.hs256])
+        let issuer = JWTIssuer(name: "accounts", settings)
+        let token = try #require(JWT(Array(TestIssuer().token("\"sub\": \"anna\"", lifetime: 200_000).utf8)))
         let now = WallTime.now()
-        issuer.take(try TokenKeys(reading: Array(TestIssuer().keys.utf8)), readAt: now)
+        issuer.take(try VerificationKeySet(reading: Array(TestIssuer().keys.utf8)), readAt: now)
         func isValid(_ hours: Int64) -> Bool {
             let time = WallTime(millisecondsSince1970: now.millisecondsSince1970 + hours * Self.hour)
             if case .valid = issuer.verdict(on: token, at: time) { return true } else { return false }

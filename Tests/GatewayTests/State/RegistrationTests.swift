@@ -18,7 +18,7 @@ private func backend(_ address: String, _ upstream: String = "app") -> BackendKe
 }
 
 extension ClusterState {
-    fileprivate mutating func register(_ id: String, _ registration: Registration) -> Outcome {
+    fileprivate mutating func register(_ id: String, _ registration: Registration) -> CommandOutcome {
         apply(.register(RegistrationChange(key: key(id), registration: registration, at: stamp)))
     }
 
@@ -93,7 +93,7 @@ extension ClusterState {
             let one = Registration(address: address, weight: 1, timeToLiveSeconds: 5)
             #expect(state.register("r\(number)", one) == .applied)
         }
-        let refusal = Refusal.tooMany(what: "registrations", limit: Registrations.Limit.count)
+        let refusal = CommandRefusal.tooMany(what: "registrations", limit: Registrations.Limit.count)
         #expect(state.register("more", registration("10.9.9.9:80")) == .refused(refusal))
         #expect(state.register("r7", registration("10.9.9.9:80")) == .applied)
     }
@@ -102,10 +102,10 @@ extension ClusterState {
         var state = ClusterState()
         let change = RegistrationChange(key: key("a"), registration: registration("[fd00::1]:80", weight: 9), at: stamp)
         for command in [
-            Command.register(change), .expireRegistrations([3, 7], at: stamp),
+            ClusterCommand.register(change), .expireRegistrations([3, 7], at: stamp),
             .deregister(RegistrationRemoval(key: key("b"), at: stamp)), .register(change),
         ] {
-            #expect(try Command(decoding: command.encoded()) == command)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command)
             _ = state.apply(command)
         }
         #expect(state.registrations.entries.count == 1)

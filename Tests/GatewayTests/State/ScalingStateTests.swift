@@ -6,12 +6,12 @@ import Testing
 @Suite struct ScalingStateTests {
     private let stamp = WallTime(millisecondsSince1970: 1_700_000_000_000)
 
-    private func decision(_ desired: Int, of upstream: String = "app", replaces: UInt64) -> Command {
+    private func decision(_ desired: Int, of upstream: String = "app", replaces: UInt64) -> ClusterCommand {
         .decideScaling(
             ScalingDecision(upstream: upstream, desired: desired, replaces: replaces, term: Term(3), at: stamp))
     }
 
-    private func done(_ number: UInt64, _ upstream: String = "app") -> Command {
+    private func done(_ number: UInt64, _ upstream: String = "app") -> ClusterCommand {
         .acknowledgeScaling(
             ScalingAcknowledgement(
                 upstream: upstream, number: number, result: ScalingHookResult(hasSucceeded: true, text: "done"),
@@ -46,7 +46,7 @@ import Testing
     @Test func stateAndCommandsSurviveTheirCoding() throws {
         var state = ClusterState()
         for command in [decision(5, replaces: 0), done(1), decision(0, of: "other", replaces: 0)] {
-            #expect(try Command(decoding: command.encoded()) == command)
+            #expect(try ClusterCommand(decoding: command.encoded()) == command)
             _ = state.apply(command)
         }
         #expect(try ClusterState(decoding: state.encoded()) == state)

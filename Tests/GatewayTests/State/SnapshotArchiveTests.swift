@@ -27,10 +27,10 @@ import Testing
         for offset in bytes.indices {
             var damaged = bytes
             damaged[offset] ^= 0x10
-            #expect(throws: SnapshotArchive.Fault.self) { try SnapshotArchive(decoding: damaged) }
-            #expect(throws: SnapshotArchive.Fault.self) { try SnapshotArchive(decoding: Array(bytes[..<offset])) }
+            #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: damaged) }
+            #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: Array(bytes[..<offset])) }
         }
-        #expect(throws: SnapshotArchive.Fault.self) { try SnapshotArchive(decoding: bytes + [0]) }
+        #expect(throws: SnapshotArchive.ArchiveError.self) { try SnapshotArchive(decoding: bytes + [0]) }
     }
 
     @Test func aNewClusterHasTheMembersThatItIsBegunWithAndNoOthers() {
@@ -60,7 +60,7 @@ import Testing
         _ = state.apply(.cluster(.changeMember(MemberChange(.add(record, votes: false), author: "", at: .now()))))
         let membership = Membership(voters: [NodeID(1), NodeID(2)], learners: [NodeID(4)])
         let commands = state.commands(leaving: NodeID(4), of: membership, at: .now())
-        let wishes = commands.compactMap { command -> MemberChange.Wish? in
+        let wishes = commands.compactMap { command -> MemberChange.Request? in
             guard case .changeMember(let change) = command else { return nil }
             return change.wish
         }

@@ -13,8 +13,8 @@ import Testing
         #expect(state.apply(.keepStickySecret("second", at: time)) == .unchanged)
         #expect(state.stickySecret == "first")
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = Command.keepStickySecret("first", at: time)
-        #expect(try Command(decoding: command.encoded()) == command)
+        let command = ClusterCommand.keepStickySecret("first", at: time)
+        #expect(try ClusterCommand(decoding: command.encoded()) == command)
         #expect(command.neededLevel == .second)
     }
 

@@ -37,17 +37,17 @@ import Testing
         var state = ClusterState()
         let entry = rotated(&state, atHour: 3)
         #expect(try ClusterState(decoding: state.encoded()) == state)
-        let command = Command.rotateTicketKeys(entry)
-        #expect(try Command(decoding: command.encoded()) == command)
+        let command = ClusterCommand.rotateTicketKeys(entry)
+        #expect(try ClusterCommand(decoding: command.encoded()) == command)
         let bytes = command.encoded()
         for count in bytes.indices {
-            #expect(throws: DecodingFault.self) { try Command(decoding: Array(bytes[..<count])) }
+            #expect(throws: BinaryDecodingError.self) { try ClusterCommand(decoding: Array(bytes[..<count])) }
         }
     }
 
     /// Simulates two days, issues a ticket every hour, and checks how long each ticket can resume a session.
     @Test func aTicketIsGoodUntilTwoKeysHaveFollowedItsOwn() throws {
-        let secrets = try TestSecrets()
+        let secrets = try TestPKI()
         let server = try secrets.server()
         let client = try secrets.client()
         var state = ClusterState()
@@ -73,11 +73,11 @@ import Testing
 
     /// Performs a TLS handshake in memory.
     private func connect(
-        _ client: TLSClient, _ server: TLSServer, _ session: TLSClientSession?
+        _ client: TLSClientContext, _ server: TLSServerContext, _ session: TLSClientSession?
     ) throws -> (isResumed: Bool, session: TLSClientSession?) {
-        let (there, here) = (try TLSWire(capacity: 1 << 16), try TLSWire(capacity: 1 << 16))
-        let dialled = try #require(TLSLink(dialling: "127.0.0.1", as: client, on: there))
-        let serving = try #require(TLSLink(serving: server, on: here))
+        let (there, here) = (try SharedBIO(capacity: 1 << 16), try SharedBIO(capacity: 1 << 16))
+        let dialled = try #require(SSLHandle(dialling: "127.0.0.1", as: client, on: there))
+        let serving = try #require(SSLHandle(serving: server, on: here))
         defer {
             dialled.free()
             serving.free()
@@ -95,7 +95,7 @@ import Testing
         return (serving.isResumed, dialled.takeSession())
     }
 
-    private func pass(_ from: TLSWire, _ to: TLSWire, _ read: () -> Void) {
+    private func pass(_ from: SharedBIO, _ to: SharedBIO, _ read: () -> Void) {
         let bytes = Array(from.output)
         from.clear()
         bytes.withUnsafeBytes { bytes in

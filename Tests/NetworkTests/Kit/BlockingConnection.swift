@@ -47,13 +47,13 @@ final class BlockingConnection {
         return true
     }
 
-    struct Message {
+    struct ReceivedMessage {
         var start: Substring
         var body: [UInt8]
     }
 
     /// Returns the next message, or nil if the connection closes, fails or times out before the message is complete.
-    func receive() -> Message? {
+    func receive() -> ReceivedMessage? {
         var bytes: [UInt8] = []
         let end = Array("\r\n\r\n".utf8)
         var headEnd: Int?
@@ -76,7 +76,7 @@ final class BlockingConnection {
             guard take(&bytes) else { return nil }
         }
         unused = bytes[total...]
-        return Message(start: lines[0], body: Array(bytes[headEnd + 4..<total]))
+        return ReceivedMessage(start: lines[0], body: Array(bytes[headEnd + 4..<total]))
     }
 
     private func take(_ bytes: inout [UInt8]) -> Bool {

@@ -5,7 +5,7 @@ import Testing
 /// A set of clients that each keep one connection open and send a request on demand.
 struct IdleClients {
     /// The TCP options that a client negotiates. The raw value is the setting in `/proc/sys/net/ipv4/` to turn off.
-    enum Dialect: String, CaseIterable {
+    enum TCPVariant: String, CaseIterable {
         case usual = ""
         case withoutTimestamps = "tcp_timestamps"
         case withoutSelectiveAcknowledgements = "tcp_sack"
@@ -34,7 +34,7 @@ struct IdleClients {
 
     /// Distributes `count` connections over the addresses and TCP variants. Half of them have a smaller receive buffer,
     /// and so a different window scale.
-    init(_ count: Int, to addresses: [SocketAddress], _ dialects: [Dialect] = [.usual]) throws {
+    init(_ count: Int, to addresses: [SocketAddress], _ dialects: [TCPVariant] = [.usual]) throws {
         for (number, dialect) in dialects.enumerated() {
             try dialect.use {
                 for client in stride(from: number, to: count, by: dialects.count) {

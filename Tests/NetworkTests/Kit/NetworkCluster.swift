@@ -176,7 +176,7 @@ final class NetworkCluster {
 
     /// Returns the count `kind` from `movedConnections` in the node's own status.
     func movedConnections(_ kind: String, of node: Int) -> Int? {
-        struct Document: Decodable {
+        struct StatusBody: Decodable {
             struct Node: Decodable {
                 var id: Int
                 var movedConnections: [String: Int]?
@@ -184,7 +184,7 @@ final class NetworkCluster {
             var nodes: [Node]
         }
         guard let text = status(of: node),
-            let document = try? JSONDecoder().decode(Document.self, from: Data(text.utf8))
+            let document = try? JSONDecoder().decode(StatusBody.self, from: Data(text.utf8))
         else { return nil }
         return document.nodes.first { $0.id == node }?.movedConnections?[kind]
     }

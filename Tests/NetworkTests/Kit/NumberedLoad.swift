@@ -5,7 +5,7 @@ import Waiting
 
 /// A set of clients that each send numbered requests of several kinds in a loop, on one connection.
 final class NumberedLoad: Sendable {
-    struct Timing: Sendable {
+    struct TimeSpan: Sendable {
         var from: Instant
         var to: Instant
     }
@@ -13,7 +13,7 @@ final class NumberedLoad: Sendable {
     private struct State {
         var problems: [String] = []
         /// The start and end times of the small requests, per client.
-        var timings: [[Timing]]
+        var timings: [[TimeSpan]]
     }
 
     private static let pauseMilliseconds: Int32 = 100
@@ -39,7 +39,7 @@ final class NumberedLoad: Sendable {
     }
 
     var problems: [String] { state.withLock { $0.problems } }
-    var timings: [[Timing]] { state.withLock { $0.timings } }
+    var timings: [[TimeSpan]] { state.withLock { $0.timings } }
 
     /// Returns true if there have been as many responses as there are clients since the last call that returned true,
     /// or if a request has failed.
@@ -65,7 +65,7 @@ final class NumberedLoad: Sendable {
 
     private func run(_ client: Int, _ address: SocketAddress) {
         guard var connection = BlockingConnection(to: address) else { return report("no connection to \(address)") }
-        var timings: [Timing] = []
+        var timings: [TimeSpan] = []
         var count: UInt32 = 0
         while !isStopping.load(ordering: .relaxed) {
             count += 1
@@ -88,7 +88,7 @@ final class NumberedLoad: Sendable {
                 break
             }
             answered.add(1, ordering: .relaxed)
-            if request.kind == .small { timings.append(Timing(from: began, to: .now())) }
+            if request.kind == .small { timings.append(TimeSpan(from: began, to: .now())) }
             _ = poll(nil, 0, Self.pauseMilliseconds)
         }
         state.withLock { $0.timings[client] = timings }

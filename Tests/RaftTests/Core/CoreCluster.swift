@@ -9,36 +9,36 @@ struct CoreCluster {
         var tickets: [WriteTicket] = []
         var diskIsStalled = false
         /// Detects a stalled disk, as the real driver does.
-        var writes = OutstandingWrites(limit: Timing.lan.diskStall)
+        var writes = OutstandingWrites(limit: RaftTiming.lan.diskStall)
         var isStopped = false
-        var applied: [Entry] = []
+        var applied: [LogEntry] = []
         var served: [ServedRead] = []
         var failedReads: [FailedRead] = []
         var failedProposals: [FailedProposal] = []
-        var restored: [Snapshot] = []
+        var restored: [RaftSnapshot] = []
         /// If false, the node rejects every snapshot that it receives as unreadable.
         var readsSnapshots = true
     }
 
-    struct Sent {
+    struct SentMessage {
         var from: NodeID
         var to: NodeID
-        var message: Message
+        var message: RaftMessage
     }
 
     private(set) var now = Instant(nanoseconds: 1_000_000_000)
     var nodes: [NodeID: Node] = [:]
     /// Messages that match this predicate are stored in `held` instead of being delivered.
-    var holds: (Sent) -> Bool = { _ in false }
-    private(set) var held: [Sent] = []
+    var holds: (SentMessage) -> Bool = { _ in false }
+    private(set) var held: [SentMessage] = []
     /// Every message that was sent, including held ones.
-    private(set) var sent: [Sent] = []
+    private(set) var sent: [SentMessage] = []
     private var sequence: UInt64 = 0
 
     static let ids: [NodeID] = [NodeID(1), NodeID(2), NodeID(3)]
 
     init(
-        _ ids: [NodeID] = CoreCluster.ids, voters: [NodeID]? = nil, limits: Limits = Limits(),
+        _ ids: [NodeID] = CoreCluster.ids, voters: [NodeID]? = nil, limits: RaftLimits = RaftLimits(),
         recovered: [NodeID: RecoveredState] = [:]
     ) {
         for id in ids {
@@ -48,12 +48,12 @@ struct CoreCluster {
     }
 
     mutating func add(
-        _ id: NodeID, recovered: RecoveredState, continuing: Continuation? = nil, limits: Limits = Limits()
+        _ id: NodeID, recovered: RecoveredState, continuing: RaftResumeState? = nil, limits: RaftLimits = RaftLimits()
     ) {
         // Send commit notices without delay, because time advances only in `run`.
-        var timing = Timing.lan
+        var timing = RaftTiming.lan
         timing.commitNotice = .zero
-        let settings = Settings(id: id, timing: timing, limits: limits, seed: id.number * 77 + sequence)
+        let settings = RaftSettings(id: id, timing: timing, limits: limits, seed: id.number * 77 + sequence)
         nodes[id] = Node(core: Raft(settings, recovered: recovered, continuing: continuing, at: now))
     }
 
@@ -112,7 +112,7 @@ struct CoreCluster {
         }
     }
 
-    mutating func deliver(_ message: Message, from sender: UInt64, to receiver: UInt64) {
+    mutating func deliver(_ message: RaftMessage, from sender: UInt64, to receiver: UInt64) {
         nodes[NodeID(receiver)]!.core.step(message, from: NodeID(sender), at: now)
     }
 
@@ -169,7 +169,7 @@ struct CoreCluster {
 
     private mutating func act(on ready: Ready, at id: NodeID) {
         for envelope in ready.messages {
-            let message = Sent(from: id, to: envelope.to, message: envelope.message)
+            let message = SentMessage(from: id, to: envelope.to, message: envelope.message)
             sent.append(message)
             if holds(message) {
                 held.append(message)
@@ -202,7 +202,7 @@ struct CoreCluster {
     }
 }
 
-extension Entry {
+extension LogEntry {
     var proposal: ProposalID? {
         if case .command(let id, _) = payload { id } else { nil }
     }

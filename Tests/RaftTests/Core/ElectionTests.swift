@@ -9,7 +9,7 @@ import Testing
 
     private func recovered(term: UInt64, entries: [UInt64] = []) -> RecoveredState {
         let log = entries.enumerated().map { offset, term in
-            Entry(term: Term(term), index: LogIndex(UInt64(offset) + 1), payload: .noop)
+            LogEntry(term: Term(term), index: LogIndex(UInt64(offset) + 1), payload: .noop)
         }
         return RecoveredState(
             hardState: HardState(term: Term(term)), entries: log,
@@ -106,7 +106,7 @@ import Testing
         var cluster = CoreCluster()
         cluster.isolate(1)
         cluster.run(.milliseconds(80), ticking: [NodeID(1)])
-        let contact = ContactAge(term: nil, age: .seconds(1))
+        let contact = LeaderContactAge(term: nil, age: .seconds(1))
         let stale = VoteReply(term: cluster[1].term, attempt: 12345, granted: true, contact: contact)
         cluster.deliver(.preVoteReply(stale), from: 2, to: 1)
         #expect(cluster[1].role == .preCandidate)
@@ -165,7 +165,7 @@ import Testing
         cluster.run(.milliseconds(2))
         #expect(cluster.leader == NodeID(2))
         #expect(cluster[2].commit < cluster[2].last.index)
-        cluster.run(Timing.lan.leaseGuard)
+        cluster.run(RaftTiming.lan.leaseGuard)
         #expect(cluster[2].commit == cluster[2].last.index)
     }
 
@@ -173,7 +173,7 @@ import Testing
         var cluster = CoreCluster()
         let huge = LogPosition(term: Term(.max), index: LogIndex(.max))
         cluster.deliver(.voteRequest(request(term: .max, last: huge)), from: 1, to: 2)
-        cluster.deliver(.newerTerm(NewerTerm(term: Term(.max))), from: 1, to: 2)
+        cluster.deliver(.newerTerm(NewerTermNotice(term: Term(.max))), from: 1, to: 2)
         let append = AppendRequest(term: Term(1), previous: huge, entries: [], commit: LogIndex(.max))
         cluster.deliver(.appendRequest(append), from: 1, to: 2)
         #expect(cluster[2].term == Term(0))

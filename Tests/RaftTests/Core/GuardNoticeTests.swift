@@ -43,8 +43,8 @@ import Testing
             cluster.run(.milliseconds(1), ticking: [NodeID(2), NodeID(3)])
             try #require(cluster.now < lease.validUntil + .seconds(1))
         }
-        #expect(try #require(cluster[2].lease).claimableFrom >= lease.validUntil + Timing.lan.margin)
-        #expect(cluster.now < lease.validUntil + Timing.lan.electionMinimum)
+        #expect(try #require(cluster[2].lease).claimableFrom >= lease.validUntil + RaftTiming.lan.margin)
+        #expect(cluster.now < lease.validUntil + RaftTiming.lan.electionMinimum)
     }
 
     @Test("a notice of another term or of another node changes nothing")

@@ -36,7 +36,7 @@ import Testing
         cluster.run(.milliseconds(3))
         #expect(cluster[2].role == .leader)
         let claimable = try #require(cluster[2].lease).claimableFrom
-        #expect(claimable >= oldLease.validUntil + Timing.lan.margin)
+        #expect(claimable >= oldLease.validUntil + RaftTiming.lan.margin)
         while cluster[2].commit < cluster[2].last.index { cluster.run(.milliseconds(1)) }
         #expect(cluster.now >= claimable)
         #expect(cluster[1].lease?.isHeld(at: cluster.now) != true)
@@ -50,7 +50,7 @@ import Testing
             NodeID(2),
             recovered: RecoveredState(
                 hardState: HardState(term: cluster[1].term, vote: NodeID(1)),
-                entries: [Entry(term: cluster[1].term, index: LogIndex(1), payload: .noop)],
+                entries: [LogEntry(term: cluster[1].term, index: LogIndex(1), payload: .noop)],
                 foundingMembership: Membership(voters: CoreCluster.ids)))
         let last = cluster[1].last
         let request = VoteRequest(term: Term(50), attempt: 1, last: last, releasedThrough: .zero)
@@ -103,21 +103,21 @@ import Testing
         #expect(cluster.leader != nil)
     }
 
-    @Test(arguments: [Timing.fast, .lan, .calm, .cautious, .wan])
-    func profilesAreConsistent(timing: Timing) throws { try timing.validate() }
+    @Test(arguments: [RaftTiming.fast, .lan, .calm, .cautious, .wan])
+    func profilesAreConsistent(timing: RaftTiming) throws { try timing.validate() }
 
     @Test func periodsThatDoNotFitAreRefused() {
-        var timing = Timing.lan
+        var timing = RaftTiming.lan
         timing.lease = .milliseconds(49)
-        #expect(throws: Timing.Fault.leaseTooLongForElection) { try timing.validate() }
+        #expect(throws: RaftTiming.ValidationError.leaseTooLongForElection) { try timing.validate() }
         timing = .lan
         timing.heartbeat = .milliseconds(30)
-        #expect(throws: Timing.Fault.heartbeatTooLongForLease) { try timing.validate() }
+        #expect(throws: RaftTiming.ValidationError.heartbeatTooLongForLease) { try timing.validate() }
         timing = .lan
         timing.electionMaximum = timing.electionMinimum
-        #expect(throws: Timing.Fault.electionRangeEmpty) { try timing.validate() }
+        #expect(throws: RaftTiming.ValidationError.electionRangeEmpty) { try timing.validate() }
         timing = .lan
         timing.heartbeat = .zero
-        #expect(throws: Timing.Fault.zeroPeriod) { try timing.validate() }
+        #expect(throws: RaftTiming.ValidationError.zeroPeriod) { try timing.validate() }
     }
 }

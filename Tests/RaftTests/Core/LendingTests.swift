@@ -2,20 +2,20 @@ import Posix
 import Raft
 import Testing
 
-private let right = Right(high: 0, low: 7)
-private let other = Right(high: 0, low: 8)
+private let right = LendableResource(high: 0, low: 7)
+private let other = LendableResource(high: 0, low: 8)
 
 /// Tests loans of resources. Node 1 is the leader and node 2 is the borrower.
 @Suite struct LendingTests {
     private func cluster() -> CoreCluster {
         var cluster = CoreCluster()
         cluster.elect(1)
-        cluster.tell(2, BorrowerWish(isWilling: true))
+        cluster.tell(2, BorrowerRequest(isWilling: true))
         cluster.run(.milliseconds(20))
         return cluster
     }
 
-    private func claims(_ cluster: CoreCluster) -> [Right] {
+    private func claims(_ cluster: CoreCluster) -> [LendableResource] {
         cluster[1].status.peers.first { $0.id == NodeID(2) }?.claims ?? []
     }
 
@@ -32,9 +32,9 @@ private let other = Right(high: 0, low: 8)
     @Test func whoWantsNothingMoreSaysSo() {
         var cluster = cluster()
         func isWilling() -> Bool? { cluster[1].status.peers.first { $0.id == NodeID(2) }?.isWilling }
-        cluster.tell(2, BorrowerWish(isWilling: false))
+        cluster.tell(2, BorrowerRequest(isWilling: false))
         #expect(isWilling() == false)
-        cluster.tell(2, BorrowerWish(isWilling: true))
+        cluster.tell(2, BorrowerRequest(isWilling: true))
         #expect(isWilling() == true)
         cluster.tell(2, nil)
         #expect(isWilling() == false, "lending ends, and no leader is to keep the older word")
@@ -48,7 +48,7 @@ private let other = Right(high: 0, low: 8)
         #expect(!late.isEmpty)
         cluster.holds = { _ in false }
         cluster.run(.milliseconds(1))
-        cluster.tell(2, BorrowerWish(isWilling: false))
+        cluster.tell(2, BorrowerRequest(isWilling: false))
         for sent in late { cluster.deliver(sent.message, from: 2, to: 1) }
         let peer = try #require(cluster[1].status.peers.first { $0.id == NodeID(2) })
         #expect(!peer.isWilling)
@@ -59,7 +59,7 @@ private let other = Right(high: 0, low: 8)
         #expect(cluster[1].status.peers.first { $0.id == NodeID(2) }?.isWilling == true)
         cluster.lend([NodeID(2): [right]])
         let first = try #require(cluster[2].status.borrowed)
-        #expect(first.rights == [right] && first.validUntil <= cluster.now + Timing.lan.lease)
+        #expect(first.rights == [right] && first.validUntil <= cluster.now + RaftTiming.lan.lease)
         cluster.run(.milliseconds(200))
         let later = try #require(cluster[2].status.borrowed)
         #expect(later.validUntil > cluster.now && claims(cluster) == [right])
@@ -72,7 +72,7 @@ private let other = Right(high: 0, low: 8)
         #expect(Set(claims(cluster)) == [right, other], "the borrower may not have heard of it")
         let grant = try #require(cluster[2].status.borrowed)
         #expect(grant.rights == [other])
-        cluster.tell(2, BorrowerWish(isWilling: true, settled: grant.grant))
+        cluster.tell(2, BorrowerRequest(isWilling: true, settled: grant.grant))
         #expect(claims(cluster) == [other])
     }
 
@@ -103,10 +103,10 @@ private let other = Right(high: 0, low: 8)
 
     @Test func aGrantForAnotherProcessIsNotTaken() {
         var cluster = cluster()
-        let stamp = BorrowerStamp(boot: 1, sentAt: cluster.now)
+        let stamp = BorrowerTimestamp(boot: 1, sentAt: cluster.now)
         let heartbeat = Heartbeat(
             term: cluster[1].term, stamp: HeartbeatStamp(round: 1 << 40, sentAt: cluster.now), commit: .zero,
-            grant: Grant(echo: stamp, rights: [right]))
+            grant: LoanGrant(echo: stamp, rights: [right]))
         cluster.deliver(.heartbeat(heartbeat), from: 1, to: 2)
         #expect(cluster[2].status.borrowed == nil)
     }
@@ -134,12 +134,12 @@ private let other = Right(high: 0, low: 8)
 
     @Test func aLongGrantOutlastsAPauseOfTheBorrowerAndIsWaitedFor() throws {
         var cluster = cluster()
-        cluster.tell(2, BorrowerWish(isWilling: true, pauses: true))
+        cluster.tell(2, BorrowerRequest(isWilling: true, pauses: true))
         cluster.lend([NodeID(2): [right]], long: [NodeID(2)])
         let peer = try #require(cluster[1].status.peers.first { $0.id == NodeID(2) })
-        #expect(peer.pauses && peer.hasLongGrant && peer.longGrantsEnd > cluster.now + Timing.lan.pause)
+        #expect(peer.pauses && peer.hasLongGrant && peer.longGrantsEnd > cluster.now + RaftTiming.lan.pause)
         let borrowed = try #require(cluster[2].status.borrowed)
-        #expect(borrowed.validUntil == cluster.now + Timing.lan.pause)
+        #expect(borrowed.validUntil == cluster.now + RaftTiming.lan.pause)
         cluster.nodes[NodeID(2)]!.isStopped = true
         // Shorter grants that never reach the borrower must not let the leader reclaim the resource sooner.
         cluster.lend([NodeID(2): [right]])
@@ -149,7 +149,7 @@ private let other = Right(high: 0, low: 8)
 
     @Test func theNextProcessOfABorrowerGoesOnAsTheSame() throws {
         var cluster = cluster()
-        cluster.tell(2, BorrowerWish(isWilling: true, pauses: true))
+        cluster.tell(2, BorrowerRequest(isWilling: true, pauses: true))
         cluster.lend([NodeID(2): [right]], long: [NodeID(2)])
         let former = cluster[2].status
         let continuation = try #require(cluster[2].continuation)
@@ -159,11 +159,11 @@ private let other = Right(high: 0, low: 8)
         cluster.add(NodeID(2), recovered: disk, continuing: continuation)
         #expect(cluster[2].status.borrowed == former.borrowed)
         #expect(cluster[2].status.lending.boot == former.lending.boot)
-        cluster.tell(2, BorrowerWish(isWilling: true))
+        cluster.tell(2, BorrowerRequest(isWilling: true))
         cluster.lend([NodeID(2): [right]])
         cluster.run(.seconds(3))
         #expect(claims(cluster) == [right])
-        #expect(try #require(cluster[2].status.borrowed).validUntil <= cluster.now + Timing.lan.lease)
+        #expect(try #require(cluster[2].status.borrowed).validUntil <= cluster.now + RaftTiming.lan.lease)
     }
 
     @Test func theNextProcessOfALeaderWaitsForWhatTheFormerOneGranted() throws {
@@ -179,13 +179,13 @@ private let other = Right(high: 0, low: 8)
 }
 
 extension CoreCluster {
-    fileprivate mutating func tell(_ number: UInt64, _ wish: BorrowerWish?) {
+    fileprivate mutating func tell(_ number: UInt64, _ wish: BorrowerRequest?) {
         self[number].borrow(wish, at: now)
         settle()
     }
 
     /// Sets the resources that node 1 lends, as the real host does on every turn.
-    fileprivate mutating func lend(_ rights: [NodeID: [Right]], long: Set<NodeID> = []) {
+    fileprivate mutating func lend(_ rights: [NodeID: [LendableResource]], long: Set<NodeID> = []) {
         self[1].lend(rights, long: long, at: now)
         settle()
     }

@@ -57,11 +57,11 @@ import Testing
     }
 
     @Test func tooManyMembersAreRefused() throws {
-        var limits = Limits()
+        var limits = RaftLimits()
         limits.members = 3
         var cluster = CoreCluster(limits: limits)
         cluster.elect(1)
-        #expect(throws: MembershipRefusal.tooManyMembers) {
+        #expect(throws: MembershipChangeError.tooManyMembers) {
             try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
         }
     }
@@ -173,14 +173,14 @@ import Testing
         var cluster = CoreCluster()
         cluster.holds = { $0.message.lane == .bulk }
         cluster.run(.milliseconds(150), ticking: [NodeID(1)])
-        #expect(throws: MembershipRefusal.changeUnderWay) {
+        #expect(throws: MembershipChangeError.changeUnderWay) {
             try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
         }
         cluster.release()
         cluster.elect(1)
         cluster.isolate(1)
         try cluster[1].changeMembership(.addLearner(NodeID(4)), at: cluster.now)
-        #expect(throws: MembershipRefusal.changeUnderWay) {
+        #expect(throws: MembershipChangeError.changeUnderWay) {
             try cluster[1].changeMembership(.addLearner(NodeID(5)), at: cluster.now)
         }
     }
@@ -193,12 +193,12 @@ import Testing
             Membership(voters: [two]),
         ]
         let entries = changes.enumerated().map { offset, membership in
-            Entry(term: Term(1), index: LogIndex(UInt64(3 + offset)), payload: .membership(membership))
+            LogEntry(term: Term(1), index: LogIndex(UInt64(3 + offset)), payload: .membership(membership))
         }
         let before = Membership(voters: [two], joining: [one])
         // The departing node has the last change. The remaining node lost it before it became durable.
         let recovered = [(one, entries), (two, Array(entries.dropLast()))].map { node, entries in
-            let snapshot = Snapshot(index: LogIndex(2), term: Term(1), membership: before, state: [])
+            let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: before, state: [])
             return (
                 node,
                 RecoveredState(
@@ -214,7 +214,7 @@ import Testing
     @Test func impossibleChangesAreRefused() throws {
         var cluster = CoreCluster()
         cluster.elect(1)
-        let refusals: [(MembershipChange, MembershipRefusal)] = [
+        let refusals: [(MembershipChange, MembershipChangeError)] = [
             (.addLearner(NodeID(2)), .alreadyMember), (.addVoter(NodeID(2)), .alreadyMember),
             (.promote(NodeID(2)), .notMember),
             (.remove(NodeID(9)), .notMember),
@@ -222,12 +222,12 @@ import Testing
         for (change, refusal) in refusals {
             #expect(throws: refusal) { try cluster[1].changeMembership(change, at: cluster.now) }
         }
-        #expect(throws: MembershipRefusal.notLeader(leader: NodeID(1))) {
+        #expect(throws: MembershipChangeError.notLeader(leader: NodeID(1))) {
             try cluster[2].changeMembership(.remove(NodeID(3)), at: cluster.now)
         }
         var single = CoreCluster([NodeID(1)])
         single.elect(1)
-        #expect(throws: MembershipRefusal.lastVoter) {
+        #expect(throws: MembershipChangeError.lastVoter) {
             try single[1].changeMembership(.remove(NodeID(1)), at: single.now)
         }
     }
@@ -236,7 +236,7 @@ import Testing
         var cluster = CoreCluster()
         cluster.elect(1)
         try change(&cluster, .addLearner(NodeID(4)))
-        #expect(throws: MembershipRefusal.notCaughtUp) {
+        #expect(throws: MembershipChangeError.notCaughtUp) {
             try cluster[1].changeMembership(.promote(NodeID(4)), at: cluster.now)
         }
     }

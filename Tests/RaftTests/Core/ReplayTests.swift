@@ -6,7 +6,7 @@ struct ReplayTests {
     private func recovered(commit: LogPosition?) -> RecoveredState {
         RecoveredState(
             hardState: HardState(term: Term(1)),
-            entries: (1...5).map { Entry(term: Term(1), index: LogIndex($0), payload: .noop) }, commit: commit,
+            entries: (1...5).map { LogEntry(term: Term(1), index: LogIndex($0), payload: .noop) }, commit: commit,
             foundingMembership: Membership(voters: CoreCluster.ids))
     }
 
@@ -44,7 +44,7 @@ struct ReplayTests {
 
     @Test func theReplayEndsWhenALaterLeaderReplacesTheRestOfTheLog() {
         var cluster = CoreCluster(recovered: [NodeID(1): recovered(commit: nil)])
-        let entry = Entry(term: Term(2), index: LogIndex(3), payload: .noop)
+        let entry = LogEntry(term: Term(2), index: LogIndex(3), payload: .noop)
         let request = AppendRequest(term: Term(2), previous: position(1, 2), entries: [entry], commit: entry.index)
         cluster.deliver(.appendRequest(request), from: 2, to: 1)
         cluster.settle()

@@ -3,11 +3,11 @@ import Raft
 import Testing
 
 @Suite struct ReplicationTests {
-    private func entry(_ index: UInt64, _ term: UInt64) -> Entry {
-        Entry(term: Term(term), index: LogIndex(index), payload: .noop)
+    private func entry(_ index: UInt64, _ term: UInt64) -> LogEntry {
+        LogEntry(term: Term(term), index: LogIndex(index), payload: .noop)
     }
 
-    private func append(term: UInt64, after: (UInt64, UInt64), _ entries: [Entry], commit: UInt64 = 0) -> Message {
+    private func append(term: UInt64, after: (UInt64, UInt64), _ entries: [LogEntry], commit: UInt64 = 0) -> RaftMessage {
         .appendRequest(
             AppendRequest(
                 term: Term(term), previous: LogPosition(term: Term(after.1), index: LogIndex(after.0)),
@@ -178,7 +178,7 @@ import Testing
     @Test func backOffSkipsWholeTerms() {
         let long = (1...200).map { entry(UInt64($0), $0 <= 10 ? 1 : 2) }
         let other = (1...200).map { entry(UInt64($0), $0 <= 10 ? 1 : 3) }
-        func recovered(_ entries: [Entry], _ term: UInt64) -> RecoveredState {
+        func recovered(_ entries: [LogEntry], _ term: UInt64) -> RecoveredState {
             RecoveredState(
                 hardState: HardState(term: Term(term)), entries: entries,
                 foundingMembership: Membership(voters: CoreCluster.ids))
@@ -196,7 +196,7 @@ import Testing
     }
 
     @Test func tooMuchUncommittedIsRefused() {
-        var limits = Limits()
+        var limits = RaftLimits()
         limits.uncommittedBytes = 1000
         limits.proposalBytes = 600
         var cluster = CoreCluster(limits: limits)
@@ -208,7 +208,7 @@ import Testing
     }
 
     @Test func theWindowBoundsWhatIsUnderWay() {
-        var limits = Limits()
+        var limits = RaftLimits()
         limits.messageEntries = 1
         limits.messagesInFlight = 4
         var cluster = CoreCluster(limits: limits)
@@ -241,7 +241,7 @@ import Testing
 
     @Test func bulkNeverSharesALaneWithHeartbeats() {
         let heartbeat = Heartbeat(term: Term(1), stamp: .never, commit: .zero)
-        #expect(Message.heartbeat(heartbeat).lane == .control)
+        #expect(RaftMessage.heartbeat(heartbeat).lane == .control)
         #expect(append(term: 1, after: (0, 0), []).lane == .bulk)
     }
 }

@@ -5,16 +5,16 @@ import Testing
 @Suite struct SnapshotTests {
     private static let members = Membership(voters: CoreCluster.ids)
 
-    private var limits: Limits {
-        var limits = Limits()
+    private var limits: RaftLimits {
+        var limits = RaftLimits()
         limits.snapshotChunkBytes = 10
         limits.snapshotChunksInFlight = 2
         limits.retainedEntries = 0
         return limits
     }
 
-    private func entry(_ index: UInt64, _ term: UInt64) -> Entry {
-        Entry(term: Term(term), index: LogIndex(index), payload: .noop)
+    private func entry(_ index: UInt64, _ term: UInt64) -> LogEntry {
+        LogEntry(term: Term(term), index: LogIndex(index), payload: .noop)
     }
 
     /// Returns a cluster whose leader has compacted entries that node 3 never received. `state` is the snapshot's size
@@ -77,28 +77,28 @@ import Testing
 
     @Test("conflicting entry kept at the snapshot index (hashicorp/raft#697): the log from it on is dropped")
     func contradictingLogIsDropped() {
-        let snapshot = Snapshot(index: LogIndex(2), term: Term(2), membership: Self.members, state: [1])
+        let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(2), membership: Self.members, state: [1])
         let recovered = RecoveredState(
             hardState: HardState(term: Term(2)), snapshot: snapshot,
             entries: [entry(1, 1), entry(2, 1), entry(3, 1)], foundingMembership: Self.members)
-        let core = Raft(Settings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
+        let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last == LogPosition(term: Term(2), index: LogIndex(2)))
     }
 
     @Test func aLogThatContinuesTheSnapshotIsKept() {
-        let snapshot = Snapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
+        let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
         let recovered = RecoveredState(
             hardState: HardState(term: Term(1)), snapshot: snapshot,
             entries: [entry(1, 1), entry(2, 1), entry(3, 1)], foundingMembership: Self.members)
-        let core = Raft(Settings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
+        let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last.index == LogIndex(3) && core.commit == LogIndex(2) && core.applied == LogIndex(2))
     }
 
     @Test func aGapAfterTheSnapshotEndsTheLog() {
-        let snapshot = Snapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
+        let snapshot = RaftSnapshot(index: LogIndex(2), term: Term(1), membership: Self.members, state: [1])
         let recovered = RecoveredState(
             snapshot: snapshot, entries: [entry(4, 1), entry(5, 1)], foundingMembership: Self.members)
-        let core = Raft(Settings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
+        let core = Raft(RaftSettings(id: NodeID(1), seed: 1), recovered: recovered, at: .zero)
         #expect(core.last.index == LogIndex(2))
     }
 
@@ -152,7 +152,7 @@ import Testing
     @Test func absurdChunksAreIgnored() {
         var cluster = CoreCluster()
         let last = LogPosition(term: Term(1), index: LogIndex(50))
-        func chunk(total: UInt64, offset: UInt64, bytes: Int) -> Message {
+        func chunk(total: UInt64, offset: UInt64, bytes: Int) -> RaftMessage {
             .snapshotChunk(
                 SnapshotChunk(
                     term: Term(1), last: last, membership: Self.members, totalBytes: total, offset: offset,
@@ -206,7 +206,7 @@ import Testing
         // The snapshot and the entries that it covers arrive in one turn.
         let snapshot = cluster[1].snapshot(ofAppliedState: [1])
         let term = cluster[1].term
-        let entries = (1...3 as ClosedRange<UInt64>).map { Entry(term: term, index: LogIndex($0), payload: .noop) }
+        let entries = (1...3 as ClosedRange<UInt64>).map { LogEntry(term: term, index: LogIndex($0), payload: .noop) }
         cluster.deliver(
             .appendRequest(
                 AppendRequest(term: term, previous: .zero, entries: entries, commit: LogIndex(3))), from: 1, to: 3)

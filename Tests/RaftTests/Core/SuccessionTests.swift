@@ -17,7 +17,7 @@ import Testing
         for leader in ids.prefix(2) {
             var cluster = CoreCluster(ids)
             cluster.elect(leader.number)
-            let timing = Timing.lan
+            let timing = RaftTiming.lan
             let slot = (timing.electionMaximum - timing.electionMinimum) / UInt64(2 * (count - 1) - 1)
             for _ in 0..<20 {
                 let before = cluster.sent.count
@@ -84,7 +84,7 @@ import Testing
     }
 }
 
-extension Message {
+extension RaftMessage {
     fileprivate var isHeartbeat: Bool { if case .heartbeat = self { true } else { false } }
 
     fileprivate var asksForVotes: Bool {

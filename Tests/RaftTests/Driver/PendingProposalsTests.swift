@@ -5,15 +5,15 @@ import Testing
 
 /// Tests that every proposal completes exactly once, whatever happens to it.
 struct PendingProposalsTests {
-    private typealias Answer = Result<Int, ProposalError>
+    private typealias ProposalResult = Result<Int, ProposalError>
 
-    private final class Answers: Sendable {
-        let all = Mutex<[Answer]>([])
-        var values: [Answer] { all.withLock { $0 } }
-        func take(_ answer: Answer) { all.withLock { $0.append(answer) } }
+    private final class ResultRecorder: Sendable {
+        let all = Mutex<[ProposalResult]>([])
+        var values: [ProposalResult] { all.withLock { $0 } }
+        func take(_ answer: ProposalResult) { all.withLock { $0.append(answer) } }
     }
 
-    private let answers = Answers()
+    private let answers = ResultRecorder()
     private let start = Instant(nanoseconds: 1000)
 
     private func make() -> PendingProposals<Int> { PendingProposals(node: NodeID(1), boot: 5) }

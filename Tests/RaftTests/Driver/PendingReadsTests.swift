@@ -4,13 +4,13 @@ import Synchronization
 import Testing
 
 struct PendingReadsTests {
-    private final class Answers: Sendable {
+    private final class ResultRecorder: Sendable {
         let all = Mutex<[Result<LogIndex, ReadError>]>([])
         var values: [Result<LogIndex, ReadError>] { all.withLock { $0 } }
         func take(_ answer: Result<LogIndex, ReadError>) { all.withLock { $0.append(answer) } }
     }
 
-    private let answers = Answers()
+    private let answers = ResultRecorder()
     private let start = Instant(nanoseconds: 1000)
 
     private func add(_ pending: inout PendingReads) -> ReadID {

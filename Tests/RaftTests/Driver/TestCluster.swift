@@ -14,7 +14,7 @@ final class JournalHost: ConsensusHost {
         let notes = Mutex<[NodeID: [[UInt8]]]>([:])
         let restored = Mutex<Int>(0)
         let failure = Mutex<RaftNodeError?>(nil)
-        let complaints = Mutex<[Complaint]>([])
+        let complaints = Mutex<[ConsensusProblem]>([])
         /// The number of times that the lease was extended without a host turn.
         let extensions = Mutex(0)
         /// A command that this node fails to apply, as if it came from a newer version.
@@ -22,10 +22,10 @@ final class JournalHost: ConsensusHost {
     }
 
     private let journal: Journal
-    private let board: EventBoard
+    private let board: ConditionWaiter
     private let node: RaftNode<JournalHost>
 
-    init(journal: Journal, board: EventBoard, node: RaftNode<JournalHost>) {
+    init(journal: Journal, board: ConditionWaiter, node: RaftNode<JournalHost>) {
         self.journal = journal
         self.board = board
         self.node = node
@@ -39,15 +39,15 @@ final class JournalHost: ConsensusHost {
 
     private(set) var lastDurableChange = LogIndex.zero
 
-    static func check(_ command: [UInt8]) throws(DecodingFault) {
+    static func check(_ command: [UInt8]) throws(BinaryDecodingError) {
         if command == beyondLimit { throw .tooLong(what: "command", limit: 1, offset: 0) }
     }
 
-    func presumeCommitted(_ entries: [Entry]) {}
+    func presumeCommitted(_ entries: [LogEntry]) {}
 
     /// Returns the number of commands applied before this one.
-    func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntry) -> Int {
-        if journal.unknown.withLock({ $0 == command }) { throw UnreadableEntry("unknown command \(command)") }
+    func apply(_ command: [UInt8], at position: LogPosition) throws(UnreadableEntryError) -> Int {
+        if journal.unknown.withLock({ $0 == command }) { throw UnreadableEntryError("unknown command \(command)") }
         if command == Self.durable { lastDurableChange = position.index }
         return journal.commands.withLock { commands in
             commands.append(command)
@@ -65,9 +65,9 @@ final class JournalHost: ConsensusHost {
         }
     }
 
-    func restore(_ state: [UInt8], through index: LogIndex) throws(RestoreFailure) {
-        guard TestCluster.readsSnapshots.withLock({ $0 }) else { throw RestoreFailure("unknown version 2") }
-        do throws(DecodingFault) {
+    func restore(_ state: [UInt8], through index: LogIndex) throws(SnapshotRestoreError) {
+        guard TestCluster.readsSnapshots.withLock({ $0 }) else { throw SnapshotRestoreError("unknown version 2") }
+        do throws(BinaryDecodingError) {
             var reader = BinaryReader(state)
             var commands: [[UInt8]] = []
             for _ in 0..<(try reader.read(UInt32.self)) {
@@ -77,14 +77,14 @@ final class JournalHost: ConsensusHost {
             journal.commands.withLock { $0 = commands }
             journal.restored.withLock { $0 += 1 }
         } catch {
-            throw RestoreFailure("\(error)")
+            throw SnapshotRestoreError("\(error)")
         }
     }
 
-    func turn(_ view: TurnView) -> HostTurn {
+    func turn(_ view: HostTurnContext) -> HostTurnResult {
         journal.complaints.withLock { $0 = view.complaints }
         board.notify()
-        return HostTurn(deadline: .distantFuture, isSettled: true)
+        return HostTurnResult(deadline: .distantFuture, isSettled: true)
     }
 
     func extended(_ lease: Lease) -> Instant {
@@ -108,7 +108,7 @@ final class TestCluster {
     /// If false, every host rejects snapshots as having an unknown format version.
     static let readsSnapshots = Mutex(true)
 
-    let board = EventBoard()
+    let board = ConditionWaiter()
     let directory = TemporaryDirectory()
     let members: [NodeID]
     var options: (inout RaftNodeOptions) -> Void = { _ in }

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct DiskThreadTests {
     /// A disk on which snapshot writes block until the test calls `unblock`.
-    private final class SlowSnapshots: Disk {
+    private final class BlockingSnapshotDisk: Disk {
         struct File: Sendable {
             var file: MemoryDisk.File
             var isSnapshot: Bool
@@ -15,7 +15,7 @@ import Testing
 
         let memory = MemoryDisk()
         private let isOpen = Mutex(false)
-        private let board = EventBoard()
+        private let board = ConditionWaiter()
 
         func letGo() {
             isOpen.withLock { $0 = true }
@@ -40,8 +40,8 @@ import Testing
     }
 
     /// Records the completions that a disk thread reports, in order.
-    private final class Said: Sendable {
-        let board = EventBoard()
+    private final class CompletionRecorder: Sendable {
+        let board = ConditionWaiter()
         private let lines = Mutex<[String]>([])
 
         func note<D: Disk>(_ completion: DiskThread<D>.Completion) {
@@ -63,7 +63,7 @@ import Testing
         func waits(for line: String) -> Bool { board.wait(seconds: 20) { all.contains(line) } }
     }
 
-    private func thread<D: Disk>(on disk: D, _ said: Said) throws -> DiskThread<D> {
+    private func thread<D: Disk>(on disk: D, _ said: CompletionRecorder) throws -> DiskThread<D> {
         var recovered = NodeStorage<D>.Recovered()
         let owner = NodeStorage<D>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         let storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
@@ -75,14 +75,14 @@ import Testing
             id: .init(term), hardState: HardState(term: Term(term), vote: NodeID(2)), snapshot: nil, entries: [])
     }
 
-    private var snapshot: Snapshot {
-        Snapshot(index: LogIndex(5), term: Term(1), membership: Membership(voters: [NodeID(1)]), state: [])
+    private var snapshot: RaftSnapshot {
+        RaftSnapshot(index: LogIndex(5), term: Term(1), membership: Membership(voters: [NodeID(1)]), state: [])
     }
 
     @Test("big snapshot blocks heartbeats: one that is being saved delays no vote and no entry")
     func aSnapshotDelaysNoVote() throws {
-        let disk = SlowSnapshots()
-        let said = Said()
+        let disk = BlockingSnapshotDisk()
+        let said = CompletionRecorder()
         let thread = try thread(on: disk, said)
         try thread.start()
         #expect(thread.submit(.write(vote(1))))
@@ -100,7 +100,7 @@ import Testing
     @Test("fsync failure: after the first one neither thread writes any more", arguments: 0..<2)
     func afterAFailureNothingIsWritten(operation: Int) throws {
         let disk = MemoryDisk()
-        let said = Said()
+        let said = CompletionRecorder()
         let thread = try thread(on: disk, said)
         try thread.start()
         disk.fail(after: operation)
@@ -116,7 +116,7 @@ import Testing
     @Test("fsync failure: one of a snapshot stops the writing of the log too")
     func aFailedSnapshotStopsTheLog() throws {
         let disk = MemoryDisk()
-        let said = Said()
+        let said = CompletionRecorder()
         let thread = try thread(on: disk, said)
         try thread.start()
         disk.fail(after: 2)
@@ -130,7 +130,7 @@ import Testing
     @Test("disk full during snapshot: it is tried again later, and the log goes on")
     func aSnapshotWithoutRoomIsPostponed() throws {
         let disk = MemoryDisk()
-        let said = Said()
+        let said = CompletionRecorder()
         let thread = try thread(on: disk, said)
         try thread.start()
         disk.fail(after: 1, error: ENOSPC)

@@ -10,7 +10,7 @@ struct NewClusterTests {
 
     private static let owner = Storage.Owner(
         cluster: "test", node: NodeID(2), newIncarnation: 0x1234_5678_9abc_def0, created: "now")
-    private static let snapshot = Snapshot(
+    private static let snapshot = RaftSnapshot(
         index: LogIndex(40), term: Term(7), membership: Membership(voters: [NodeID(1), NodeID(2), NodeID(3)]),
         state: [UInt8](repeating: 7, count: 3000))
     private static let incarnation = ClusterIncarnation(number: 0x5f3a)
@@ -35,7 +35,7 @@ struct NewClusterTests {
             let stopped = disk.copy()
             stopped.stop(after: operation)
             try? body(stopped)
-            for tear in [MemoryDisk.Tear.nothingWritten, .everythingWritten] {
+            for tear in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
                 for arrived in [false, true] {
                     let crashed = stopped.copy()
                     crashed.losePower(tear, renamesArrived: arrived)
@@ -87,7 +87,7 @@ struct NewClusterTests {
         let disk = MemoryDisk()
         var start = Storage.Recovered()
         var storage = try open(disk, into: &start)
-        let entries = (1...3).map { Entry(term: Term(4), index: LogIndex($0), payload: .noop) }
+        let entries = (1...3).map { LogEntry(term: Term(4), index: LogIndex($0), payload: .noop) }
         try storage.persist([
             WriteTicket(
                 id: .init(1), hardState: HardState(term: Term(5), vote: NodeID(3)), snapshot: nil, entries: entries)
@@ -127,8 +127,8 @@ struct NewClusterTests {
         ("web@0", "web@5f", false), ("web@05f", "web@5f", false), ("web@", "web", false),
     ])
     func titlesGoTogether(one: String, other: String, goes: Bool) {
-        #expect(ClusterTitle(one).goes(with: ClusterTitle(other)) == goes)
-        #expect(ClusterTitle(other).goes(with: ClusterTitle(one)) == goes)
-        #expect(ClusterTitle(one).description == one)
+        #expect(QualifiedClusterName(one).goes(with: QualifiedClusterName(other)) == goes)
+        #expect(QualifiedClusterName(other).goes(with: QualifiedClusterName(one)) == goes)
+        #expect(QualifiedClusterName(one).description == one)
     }
 }

@@ -12,7 +12,7 @@ struct NodeStorageTests {
     private static let owner = NodeStorage<MemoryDisk>.Owner(
         cluster: "test", node: NodeID(1), newIncarnation: 0x1234_5678_9abc_def0, created: "now")
 
-    private struct Run {
+    private struct ScriptRun {
         var isMade = false
         /// The number of script steps that returned without an error.
         var acknowledged = 0
@@ -30,8 +30,8 @@ struct NodeStorageTests {
         return storage
     }
 
-    private func play(on disk: MemoryDisk) -> Run {
-        var run = Run()
+    private func play(on disk: MemoryDisk) -> ScriptRun {
+        var run = ScriptRun()
         var content = StorageScript.Content()
         do throws(StorageError) {
             var storage = try open(disk, into: &content)
@@ -51,7 +51,7 @@ struct NodeStorageTests {
 
     /// Returns whether `content` is the acknowledged state, plus none, all, or only the hard state of the interrupted
     /// step.
-    private func isRight(_ content: StorageScript.Content, after run: Run) -> Bool {
+    private func isRight(_ content: StorageScript.Content, after run: ScriptRun) -> Bool {
         let before = Self.script.contents[run.acknowledged]
         let after = Self.script.contents[min(run.acknowledged + 1, Self.script.contents.count - 1)]
         var stateOnly = before
@@ -60,13 +60,13 @@ struct NodeStorageTests {
     }
 
     /// Opens the storage and checks its contents, then appends an entry and checks that it survives reopening.
-    private func check(_ disk: MemoryDisk, after run: Run, _ what: String) {
+    private func check(_ disk: MemoryDisk, after run: ScriptRun, _ what: String) {
         var content = StorageScript.Content()
         do throws(StorageError) {
             var storage = try open(disk, into: &content)
             #expect(isRight(content, after: run), "\(what): \(content) after \(run)")
             let next = (content.entries.last?.index ?? content.snapshot?.index ?? .zero).next
-            let entry = Entry(term: Term(9), index: next, payload: .noop)
+            let entry = LogEntry(term: Term(9), index: next, payload: .noop)
             let state = HardState(term: Term(9), vote: NodeID(2))
             try storage.persist([WriteTicket(id: .init(900), hardState: state, snapshot: nil, entries: [entry])])
         } catch {
@@ -97,7 +97,7 @@ struct NodeStorageTests {
             let disk = MemoryDisk()
             disk.stop(after: operation)
             let run = play(on: disk)
-            for tear in [MemoryDisk.Tear.nothingWritten, .everythingWritten] {
+            for tear in [MemoryDisk.TornWrite.nothingWritten, .everythingWritten] {
                 for arrived in [false, true] {
                     let crashed = disk.copy()
                     crashed.losePower(tear, renamesArrived: arrived)
@@ -219,7 +219,7 @@ struct NodeStorageTests {
         let disk = MemoryDisk()
         let before = play(on: disk)
         let expected = Self.script.contents[before.acknowledged]
-        let snapshot = Snapshot(
+        let snapshot = RaftSnapshot(
             index: try #require(expected.entries.last).index, term: Term(4),
             membership: Membership(voters: [NodeID(1), NodeID(2)]), state: [UInt8](repeating: 7, count: 3000))
         // Make each of the operations that save a snapshot fail with ENOSPC in turn.
@@ -237,8 +237,8 @@ struct NodeStorageTests {
 
     @Test("suffix truncated front-to-back: after a crash the old suffix is there or the new one")
     func aReplacedSuffixIsTheOldOrTheNewOne() throws {
-        func entries(_ range: ClosedRange<UInt64>, term: UInt64) -> [Entry] {
-            range.map { Entry(term: Term(term), index: LogIndex($0), payload: .noop) }
+        func entries(_ range: ClosedRange<UInt64>, term: UInt64) -> [LogEntry] {
+            range.map { LogEntry(term: Term(term), index: LogIndex($0), payload: .noop) }
         }
         let disk = MemoryDisk()
         var content = StorageScript.Content()
@@ -290,7 +290,7 @@ struct NodeStorageTests {
         var storage = try open(disk, into: &content)
         let zeros = [UInt8](repeating: 0, count: 1600)
         let id = ProposalID(node: NodeID(1), boot: 1, sequence: 1)
-        let entry = Entry(term: Term(1), index: LogIndex(1), payload: .command(id, zeros))
+        let entry = LogEntry(term: Term(1), index: LogIndex(1), payload: .command(id, zeros))
         try storage.persist([WriteTicket(id: .init(1), hardState: nil, snapshot: nil, entries: [entry])])
         let path = try #require(disk.paths.last { $0.hasSuffix(".wal") })
         let place = try #require(disk.files[path]?.lastIndex { $0 != 0 })

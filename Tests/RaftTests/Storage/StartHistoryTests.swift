@@ -41,9 +41,9 @@ import Testing
         #expect(history.has(first) && history.has(.init(number: 1, mark: 999)))
         #expect(!history.has(.init(number: history.count, mark: 999)))
         #expect(!history.has(.init(number: history.count + 1, mark: 1)))
-        let claim = StartClaim(history: history, last: LogIndex(7))
-        #expect(try StartClaim(claim.encoded()) == claim)
-        #expect(try StartClaim([5, 1]) == nil)
+        let claim = StartHistoryMessage(history: history, last: LogIndex(7))
+        #expect(try StartHistoryMessage(claim.encoded()) == claim)
+        #expect(try StartHistoryMessage([5, 1]) == nil)
     }
 
     @Test func whatIsRememberedOfPeersIsReadAgain() throws {
@@ -51,20 +51,20 @@ import Testing
         let owner = NodeStorage<MemoryDisk>.Owner(cluster: "test", node: NodeID(1), newIncarnation: 7, created: "now")
         var recovered = NodeStorage<MemoryDisk>.Recovered()
         var storage = try NodeStorage.open("/data", disk: disk, owner: owner, into: &recovered)
-        #expect(try PeerMemory.load(from: "/data", disk) == PeerMemory())
-        var memory = PeerMemory()
-        let claim = StartClaim(history: StartHistory(marks: [3, 4]), last: LogIndex(9))
+        #expect(try PeerStartRegistry.load(from: "/data", disk) == PeerStartRegistry())
+        var memory = PeerStartRegistry()
+        let claim = StartHistoryMessage(history: StartHistory(marks: [3, 4]), last: LogIndex(9))
         #expect(memory.meet(NodeID(2), incarnation: 8, claim) == .news)
         #expect(memory.meet(NodeID(2), incarnation: 8, claim) == .known)
         let isNews = memory.note(NodeID(2), holds: LogIndex(9))
         #expect(isNews)
         try storage.save(memory)
-        #expect(try PeerMemory.load(from: "/data", disk) == memory)
+        #expect(try PeerStartRegistry.load(from: "/data", disk) == memory)
         #expect(
-            memory.meet(NodeID(2), incarnation: 8, StartClaim(history: claim.history, last: LogIndex(8))) == .setBack)
+            memory.meet(NodeID(2), incarnation: 8, StartHistoryMessage(history: claim.history, last: LogIndex(8))) == .setBack)
         // A different incarnation of the data directory is not a rollback. `PeerRegistry` detects that case.
         #expect(
-            memory.meet(NodeID(2), incarnation: 9, StartClaim(history: StartHistory(marks: [1]), last: .zero)) == .news)
+            memory.meet(NodeID(2), incarnation: 9, StartHistoryMessage(history: StartHistory(marks: [1]), last: .zero)) == .news)
     }
 
     @Test func whatIsKnownOfPeersWaitsForRoom() throws {

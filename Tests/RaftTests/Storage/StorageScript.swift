@@ -5,20 +5,20 @@ import Raft
 struct StorageScript {
     enum Step {
         case persist(WriteTicket)
-        case snapshot(Snapshot)
+        case snapshot(RaftSnapshot)
     }
 
     struct Content: Equatable {
         var hardState = HardState()
-        var snapshot: Snapshot?
+        var snapshot: RaftSnapshot?
         /// The entries that follow the snapshot.
-        var entries: [Entry] = []
+        var entries: [LogEntry] = []
     }
 
     private(set) var steps: [Step] = []
     /// The expected contents after each number of steps, starting with zero steps.
     private(set) var contents = [Content()]
-    private var log: [Entry] = []
+    private var log: [LogEntry] = []
     private var ticket: UInt64 = 0
 
     static let standard: StorageScript = {
@@ -37,7 +37,7 @@ struct StorageScript {
         return script
     }()
 
-    private mutating func persist(state: HardState? = nil, snapshot: Snapshot? = nil, entries: [Entry] = []) {
+    private mutating func persist(state: HardState? = nil, snapshot: RaftSnapshot? = nil, entries: [LogEntry] = []) {
         ticket += 1
         let id = WriteTicket.ID(ticket)
         steps.append(.persist(WriteTicket(id: id, hardState: state, snapshot: snapshot, entries: entries)))
@@ -61,7 +61,7 @@ struct StorageScript {
         let entries = (first..<first + count).map { index in
             let id = ProposalID(node: NodeID(1), boot: 9, sequence: index)
             let command = [UInt8](repeating: UInt8(truncatingIfNeeded: index | 1), count: bytes)
-            return Entry(term: Term(term), index: LogIndex(index), payload: .command(id, command))
+            return LogEntry(term: Term(term), index: LogIndex(index), payload: .command(id, command))
         }
         persist(entries: entries)
     }
@@ -80,8 +80,8 @@ struct StorageScript {
         contents.append(content)
     }
 
-    private func makeSnapshot(_ index: UInt64, _ term: UInt64) -> Snapshot {
-        Snapshot(
+    private func makeSnapshot(_ index: UInt64, _ term: UInt64) -> RaftSnapshot {
+        RaftSnapshot(
             index: LogIndex(index), term: Term(term), membership: Membership(voters: [NodeID(1), NodeID(2)]),
             state: [UInt8](repeating: UInt8(index), count: 90))
     }

@@ -27,7 +27,7 @@ import Testing
 
     /// Runs each line that starts with `>` as a step, and regenerates the output between it and the next blank line.
     private static func play(_ text: String) throws -> String {
-        var scene = Scene()
+        var scene = TranscriptRunner()
         var lines: [Substring] = []
         var isReplaced = false
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {

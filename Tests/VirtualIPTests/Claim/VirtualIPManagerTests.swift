@@ -15,7 +15,7 @@ private final class FakeProvider: VirtualIPProvider {
     var present: Set<IPAddress> = []
     var announcements = 0
     var onHold: [IPAddress] = []
-    var hold = ArrivalHold.nothing
+    var hold = IngressBlock.nothing
     var refusesClaims = false
     var refused: Set<IPAddress> = []
     var refusesReleases = false
@@ -24,7 +24,7 @@ private final class FakeProvider: VirtualIPProvider {
     var refusesExtensions = false
     var extendsTooLate = false
     var hasCarrier = true
-    var fence = Fence.kernel
+    var fence = AddressFence.kernel
     var extendedUntil = Instant.zero
     var extended: [IPAddress] = []
     var closingTime: Nanoseconds?
@@ -45,7 +45,7 @@ private final class FakeProvider: VirtualIPProvider {
 
     func announce(_ address: IPAddress) { announcements += 1 }
 
-    func hold(_ hold: ArrivalHold, for addresses: [IPAddress]) { (self.hold, onHold) = (hold, addresses) }
+    func hold(_ hold: IngressBlock, for addresses: [IPAddress]) { (self.hold, onHold) = (hold, addresses) }
 
     func release(_ address: IPAddress) throws(VirtualIPError) {
         if refusesReleases { throw refusal }
@@ -76,7 +76,7 @@ private final class FakeProvider: VirtualIPProvider {
     }
 
     @Test func aLeaderWithoutAProviderHoldsNothing() {
-        let manager = VirtualIPManager(provider: NoProvider())
+        let manager = VirtualIPManager(provider: NullAddressProvider())
         manager.configure(addresses: [one], ports: [80])
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(manager.held == [] && !turn.hasChanged && turn.resignation == nil)
@@ -259,7 +259,7 @@ private final class FakeProvider: VirtualIPProvider {
         let manager = manager([one, two])
         let turn = manager.turn(now: at(100), lease: lease)
         #expect(turn.resignation == nil && manager.held == [two] && provider.present == [two])
-        #expect(manager.troubles == [AddressTrouble(one, .refused, "refused; try elsewhere")])
+        #expect(manager.troubles == [AddressProblem(one, .refused, "refused; try elsewhere")])
         #expect(provider.announcements == 2)
         provider.refused = []
         let later = Lease(term: Term(3), validUntil: at(2000), claimableFrom: .zero)
@@ -275,7 +275,7 @@ private final class FakeProvider: VirtualIPProvider {
         provider.lost = [one]
         #expect(manager.turn(now: at(101), lease: lease).resignation == nil)
         #expect(manager.held == [two] && manager.refused == [])
-        #expect(manager.troubles == [AddressTrouble(one, .takenAway, "another program removed it")])
+        #expect(manager.troubles == [AddressProblem(one, .takenAway, "another program removed it")])
     }
 
     /// Another node may be able to hold the addresses.
@@ -288,13 +288,13 @@ private final class FakeProvider: VirtualIPProvider {
     }
 
     @Test func anotherHolderIsNamed() {
-        var told: [[AddressTrouble]] = []
+        var told: [[AddressProblem]] = []
         let manager = VirtualIPManager(provider: provider) { told.append($0) }
         manager.configure(addresses: [one], ports: [80])
         provider.otherHolders = [one: [2, 0, 0, 0, 0xab, 1]]
         _ = manager.turn(now: at(100), lease: lease)
         _ = manager.turn(now: at(101), lease: lease)
-        #expect(told == [[AddressTrouble(one, .heldElsewhere, "02:00:00:00:ab:01")]])
+        #expect(told == [[AddressProblem(one, .heldElsewhere, "02:00:00:00:ab:01")]])
         provider.otherHolders = [:]
         _ = manager.turn(now: at(102), lease: lease)
         #expect(told.last == [])

@@ -30,7 +30,7 @@ import Testing
         let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..")
             .standardizedFileURL
         let example = root.appending(path: "cluster-configs/exec/aws-elastic-ip").path
-        func call(_ verb: String, at instance: String) throws -> ChildProcess.End {
+        func call(_ verb: String, at instance: String) throws -> ChildProcess.Termination {
             let path = getenv("PATH").map { String(cString: $0) } ?? ""
             return try ChildProcess(
                 example, [verb, "203.0.113.10", "4"],

@@ -13,12 +13,12 @@ private var later: Instant { .now() + .seconds(60) }
 extension NetlinkAsRoot {
     /// Restarting the network recreates bonds, bridges and VLANs in this way.
     @Test func anInterfaceThatIsMadeAnewIsFollowed() throws {
-        let cable = try Cable()
+        let cable = try VethPair()
         cable.provider.configure(addresses: [four], ports: [])
         try cable.provider.claim(four, until: later)
-        try Cable.ip("link", "delete", "near0")
+        try VethPair.ip("link", "delete", "near0")
         try cable.waitForChange { !cable.provider.hasCarrier }
-        try Cable.lay()
+        try VethPair.lay()
         try cable.waitForChange {
             cable.provider.look()
             return cable.provider.hasCarrier
@@ -27,7 +27,7 @@ extension NetlinkAsRoot {
         #expect(cable.provider.fence == .kernel)
         #expect(try Program.run("nft", ["list", "ruleset"]).output.contains("device \"near0\""))
         try cable.provider.claim(four, until: later)
-        #expect(try Cable.open() == ["10.9.8.7"] && Cable.addresses().contains("10.9.8.7/32"))
+        #expect(try VethPair.open() == ["10.9.8.7"] && VethPair.addresses().contains("10.9.8.7/32"))
         try cable.listen(ETH_P_ARP)
         try cable.provider.announce(four)
         _ = try cable.receive { $0.count >= 28 && Array($0[14..<18]) == four.networkBytes }
@@ -35,7 +35,7 @@ extension NetlinkAsRoot {
 
     /// Some kernels delete the rules together with their interface, possibly while gwnode is not running.
     @Test func aGateWithoutRulesGetsThemAgain() throws {
-        let cable = try Cable()
+        let cable = try VethPair()
         let table = KernelGate.table(of: "near0")
         #expect(try Program.run("nft", ["flush", "chain", "netdev", table, "ingress"]).succeeded)
         #expect(try Program.run("nft", ["delete", "chain", "netdev", table, "ingress"]).succeeded)
@@ -47,8 +47,8 @@ extension NetlinkAsRoot {
 
     /// A bond or bridge can switch to the MAC address of another member.
     @Test func announcementsHaveTheHardwareAddressOfTheMoment() throws {
-        let cable = try Cable()
-        try Cable.ip("link", "set", "near0", "address", "02:00:00:00:00:77")
+        let cable = try VethPair()
+        try VethPair.ip("link", "set", "near0", "address", "02:00:00:00:00:77")
         try cable.listen(ETH_P_ARP)
         try cable.provider.announce(four)
         let arp = try cable.receive { $0.count >= 28 && Array($0[14..<18]) == four.networkBytes }
@@ -57,7 +57,7 @@ extension NetlinkAsRoot {
 
     /// A second network namespace at the far end of the veth pair acts as another machine with the same addresses.
     @Test func anotherMachineThatAnswersIsFound() throws {
-        let cable = try Cable()
+        let cable = try VethPair()
         let ends = try GuardChannel.pair()
         let near = FileDescriptor(owning: ends.gateway)
         let far = FileDescriptor(owning: ends.guard)
@@ -70,7 +70,7 @@ extension NetlinkAsRoot {
         }
         var byte: UInt8 = 0
         try #require(recv(near.raw, &byte, 1, 0) == 1)
-        try Cable.ip("link", "set", "far0", "address", "02:00:00:00:00:99", "netns", "\(other.pid)")
+        try VethPair.ip("link", "set", "far0", "address", "02:00:00:00:00:99", "netns", "\(other.pid)")
         let there = """
             ip link set far0 up; ip address add 10.9.8.7/24 dev far0; ip address add fd00:9::7/64 dev far0 nodad
             """

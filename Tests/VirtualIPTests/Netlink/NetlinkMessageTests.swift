@@ -11,11 +11,11 @@ private func parse(_ bytes: [UInt8]) -> [NetlinkEvent] { bytes.withUnsafeBytes {
     /// RTM_NEWADDR has the same format as a request and as a notification.
     @Test func addressRoundTrip() {
         let bytes = NetlinkRequest.add(four, interface: 7, lifetimeSeconds: 3, sequence: 1)
-        #expect(parse(bytes) == [.address(PresentAddress(four, prefixLength: 32, interface: 7, secondsLeft: 3))])
+        #expect(parse(bytes) == [.address(InterfaceAddress(four, prefixLength: 32, interface: 7, secondsLeft: 3))])
         let bytes6 = NetlinkRequest.add(six, interface: 7, lifetimeSeconds: 3, sequence: 1)
         #expect(
             parse(bytes + bytes6).last
-                == .address(PresentAddress(six, prefixLength: 128, interface: 7, secondsLeft: 3)))
+                == .address(InterfaceAddress(six, prefixLength: 128, interface: 7, secondsLeft: 3)))
     }
 
     @Test func removalRoundTrip() {

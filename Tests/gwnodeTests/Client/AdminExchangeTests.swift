@@ -7,7 +7,7 @@ import Testing
 import gwnode
 
 /// A server that accepts one connection and sends a canned response.
-private final class OneAnswer {
+private final class OneShotServer {
     let address: HostPort
     private let thread: Thread
 
@@ -34,18 +34,18 @@ private final class OneAnswer {
     deinit { thread.join() }
 }
 
-private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
+private let call = AdminClientRequest(method: .get, target: "/", timeout: .seconds(10))
 
 @Suite struct AdminExchangeTests {
     @Test func answerIsRead() throws {
-        let server = try OneAnswer(
+        let server = try OneShotServer(
             "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 412 No\r\nETag: \"7\"\r\nContent-Length: 3\r\n\r\nabc")
         let answer = try AdminExchange.run(call, at: .tcp(server.address))
-        #expect(answer == AdminAnswer(status: 412, entityTag: "\"7\"", body: Array("abc".utf8)))
+        #expect(answer == AdminClientResponse(status: 412, entityTag: "\"7\"", body: Array("abc".utf8)))
     }
 
     @Test func namesAreResolved() throws {
-        let server = try OneAnswer("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        let server = try OneShotServer("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
         let named = HostPort(host: "localhost", port: server.address.port)
         #expect(try AdminExchange.run(call, at: .tcp(named)).status == 200)
     }
@@ -62,7 +62,7 @@ private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
         ("HTTP/1.1 200 OK\r\n\r\nab", "not a gwnode admin API: invalid response length"),
     ])
     func badAnswers(_ answer: String, _ reason: String) throws {
-        let server = try OneAnswer(answer)
+        let server = try OneShotServer(answer)
         #expect(throws: AdminExchangeError.noAnswer(reason)) { try AdminExchange.run(call, at: .tcp(server.address)) }
     }
 
@@ -76,7 +76,7 @@ private let call = AdminCall(method: .get, target: "/", timeout: .seconds(10))
     @Test func silenceEndsAtTheDeadline() throws {
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = HostPort(Socket.localAddress(of: listener.raw)!)
-        let short = AdminCall(method: .get, target: "/", timeout: .milliseconds(20))
+        let short = AdminClientRequest(method: .get, target: "/", timeout: .milliseconds(20))
         #expect(throws: AdminExchangeError.noAnswer("response timed out")) {
             try AdminExchange.run(short, at: .tcp(address))
         }

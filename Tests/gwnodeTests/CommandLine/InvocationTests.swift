@@ -3,7 +3,7 @@ import Posix
 import Testing
 import gwnode
 
-private let standard = AdminAccess(addresses: nil, configPath: nil)
+private let standard = AdminClientOptions(addresses: nil, configPath: nil)
 
 private func words(_ line: String) -> [String] { line.split(separator: " ").map(String.init) }
 
@@ -53,7 +53,7 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         (
             "status --admin 10.0.0.1:8091,gw2.example.org:8091,[fd00::1]:8091",
             .status(
-                AdminAccess(
+                AdminClientOptions(
                     addresses: [
                         .tcp(HostPort(host: "10.0.0.1", port: 8091)),
                         .tcp(HostPort(host: "gw2.example.org", port: 8091)),
@@ -63,7 +63,7 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         (
             "status --admin unix:/run/gwnode/admin.sock,10.0.0.1:1",
             .status(
-                AdminAccess(
+                AdminClientOptions(
                     addresses: [
                         .unix(path: "/run/gwnode/admin.sock"), .tcp(HostPort(host: "10.0.0.1", port: 1)),
                     ], configPath: nil), .table, .linearizable, watch: false, wide: false)
@@ -82,14 +82,14 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
             "explain https://a.org/x",
             .explain(
                 standard,
-                ExplainedRequest(method: "GET", url: "https://a.org/x", headers: [], client: IPAddress("192.0.2.1")!),
+                RequestToExplain(method: "GET", url: "https://a.org/x", headers: [], client: IPAddress("192.0.2.1")!),
                 .table, .linearizable)
         ),
         (
             "explain PUT http://a.org -H A:1 -H B:2 --client fd00::1 --json",
             .explain(
                 standard,
-                ExplainedRequest(
+                RequestToExplain(
                     method: "PUT", url: "http://a.org", headers: ["A:1", "B:2"], client: IPAddress("fd00::1")!), .json,
                 .linearizable)
         ),
@@ -108,13 +108,13 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         (
             "members add --id 5 --name gw5 --raft gw5:8101 --admin gw5:8091 --learner --ask 10.0.0.1:8091",
             .addMember(
-                AdminAccess(addresses: [.tcp(HostPort(host: "10.0.0.1", port: 8091))], configPath: nil), id: 5,
+                AdminClientOptions(addresses: [.tcp(HostPort(host: "10.0.0.1", port: 8091))], configPath: nil), id: 5,
                 NewMemberDocument(name: "gw5", raft: "gw5:8101", admin: "gw5:8091", votes: false))
         ),
         ("members promote gw5", .promoteMember(standard, "gw5")),
         (
             "members remove 1 --config n.json5",
-            .removeMember(AdminAccess(addresses: nil, configPath: "n.json5"), "1", isConfirmed: false)
+            .removeMember(AdminClientOptions(addresses: nil, configPath: "n.json5"), "1", isConfirmed: false)
         ),
         ("node drain gw1", .drainNode(standard, "gw1")),
         ("node undrain gw1", .undrainNode(standard, "gw1")),
@@ -163,7 +163,7 @@ private func words(_ line: String) -> [String] { line.split(separator: " ").map(
         ),
         (
             "backend list --config n.json5",
-            .listBackends(AdminAccess(addresses: nil, configPath: "n.json5"), .table)
+            .listBackends(AdminClientOptions(addresses: nil, configPath: "n.json5"), .table)
         ),
         (
             "backend enable 10.0.0.1:80",

@@ -16,9 +16,9 @@ private func node(_ listen: String) -> String {
     """
 }
 
-private func examine(_ text: String, other: String? = gateway) -> ValidateCommand.Finding {
-    ValidateCommand.examine(Array(text.utf8), file: "dir/f.json5") { path throws(CommandFailure) in
-        guard path == "dir/gateway.json5", let other else { throw CommandFailure(.failure, "no \(path)") }
+private func examine(_ text: String, other: String? = gateway) -> ValidateCommand.ValidationResult {
+    ValidateCommand.examine(Array(text.utf8), file: "dir/f.json5") { path throws(CommandError) in
+        guard path == "dir/gateway.json5", let other else { throw CommandError(.failure, "no \(path)") }
         return Array(other.utf8)
     }
 }

@@ -6,13 +6,13 @@ import gwnode
     private static func times(_ milliseconds: UInt64...) -> [Nanoseconds] { milliseconds.map { .milliseconds($0) } }
 
     @Test func distributionOfAFewTimes() {
-        #expect(DrillDistribution([]) == nil)
-        let one = DrillDistribution(Self.times(7))
+        #expect(DrillTimeStats([]) == nil)
+        let one = DrillTimeStats(Self.times(7))
         #expect(one?.minimum == .milliseconds(7) && one?.median == .milliseconds(7) && one?.maximum == .milliseconds(7))
-        let four = DrillDistribution(Self.times(40, 10, 30, 20))
+        let four = DrillTimeStats(Self.times(40, 10, 30, 20))
         #expect(four?.minimum == .milliseconds(10) && four?.maximum == .milliseconds(40))
         #expect(four?.median == .milliseconds(20), "the lower one in the middle")
-        #expect(DrillDistribution(Self.times(3, 1, 2))?.median == .milliseconds(2))
+        #expect(DrillTimeStats(Self.times(3, 1, 2))?.median == .milliseconds(2))
     }
 
     @Test func histogramHasStepsOfOneTwoAndFive() {
@@ -33,10 +33,10 @@ import gwnode
     @Test func reportsWhatWasSeen() {
         var report = DrillReport()
         report.add(
-            DrillRound(
+            DrillRoundResult(
                 detection: .milliseconds(8), election: .milliseconds(12), address: .microseconds(12_340),
                 firstAnswer: .milliseconds(15), lost: 2))
-        report.add(DrillRound(firstAnswer: .milliseconds(25), lost: 1))
+        report.add(DrillRoundResult(firstAnswer: .milliseconds(25), lost: 1))
         #expect(
             report.summary == [
                 "",
@@ -52,7 +52,7 @@ import gwnode
     }
 
     @Test func aLineForEachRound() {
-        let round = DrillRound(detection: .milliseconds(8), firstAnswer: .milliseconds(1500), lost: 12)
+        let round = DrillRoundResult(detection: .milliseconds(8), firstAnswer: .milliseconds(1500), lost: 12)
         let line = DrillReport.line(3, round, leaders: "gw1 -> gw2")
         #expect(
             DrillReport.heading

@@ -31,7 +31,7 @@ import gwnode
         ask(17, until: 18, isAnswered: true)
         #expect(
             timeline.round
-                == DrillRound(
+                == DrillRoundResult(
                     detection: .milliseconds(8), election: .milliseconds(12), address: .milliseconds(13),
                     firstAnswer: .milliseconds(15), lost: 2))
     }
@@ -39,7 +39,7 @@ import gwnode
     @Test mutating func whatWasBeforeTheFaultDoesNotCount() {
         timeline.note(.init(at: Self.before, term: 9, leader: 2, holders: [2]))
         timeline.note(.init(opened: Self.before, ended: Self.before, isAnswered: false))
-        #expect(timeline.round == DrillRound())
+        #expect(timeline.round == DrillRoundResult())
     }
 
     /// Of two independent observations, the earlier one counts, whichever is recorded first.

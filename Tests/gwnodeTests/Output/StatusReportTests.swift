@@ -30,12 +30,12 @@ import gwnode
             2 problems, above
 
             """
-        let text = StatusReport.text(try judged(Sample.degraded()), coloured: false)
+        let text = StatusReport.text(try judged(SampleStatus.degraded()), coloured: false)
         #expect(text == expected)
     }
 
     @Test func longNamesAreCutOffUnlessAllIsWanted() throws {
-        var status = try Sample.healthy()
+        var status = try SampleStatus.healthy()
         status.nodes[0].name = String(repeating: "n", count: 64)
         status.upstreams[0].backends[0].reason = String(repeating: "why ", count: 40)
         let text = StatusReport.text(status, coloured: false)
@@ -52,18 +52,18 @@ import gwnode
     private func judged(_ status: StatusDocument) -> StatusDocument {
         var status = status
         let time = WallTime(millisecondsSince1970: 1_795_352_825_000)
-        status.problems = Judgement.problems(of: status, at: time).map(ProblemDocument.init)
+        status.problems = ProblemEvaluator.problems(of: status, at: time).map(ProblemDocument.init)
         return status
     }
 
     @Test func theFeatureLevelIsShownWithoutOlderNodes() throws {
-        var status = try Sample.healthy()
+        var status = try SampleStatus.healthy()
         status.featureLevel = 2
         #expect(StatusReport.text(status, coloured: false).contains("\nfeature level 2\n"))
     }
 
     @Test func aGuardOfAnotherVersionIsNamed() throws {
-        var status = try Sample.healthy()
+        var status = try SampleStatus.healthy()
         status.nodes[0].guard = GuardIdentity(pid: 4711, version: "0.0.9")
         status.nodes[1].guard = GuardIdentity(pid: 4712, version: "0.1.0")
         let text = StatusReport.text(status, coloured: false, wide: true)
@@ -72,7 +72,7 @@ import gwnode
     }
 
     @Test func requestsThatWaitAreNamed() throws {
-        var status = try Sample.healthy()
+        var status = try SampleStatus.healthy()
         status.upstreams[0].queue = try JSONDecoder().decode(
             StatusDocument.Queue.self,
             from: Data(#"{"waiting":12,"reason":"12 at gw1, where limits.requests (100) is reached"}"#.utf8))
@@ -90,7 +90,7 @@ import gwnode
     }
 
     @Test func colouredTextSaysTheSame() throws {
-        let status = judged(try Sample.degraded())
+        let status = judged(try SampleStatus.degraded())
         var text = StatusReport.text(status, coloured: true)
         #expect(text.contains("\u{1b}[31munreachable\u{1b}[0m"))
         for code in [0, 1, 2, 31, 32] { text.replace("\u{1b}[\(code)m", with: "") }
@@ -98,33 +98,33 @@ import gwnode
     }
 }
 
-@Suite struct StatusVerdictTests {
+@Suite struct ClusterHealthTests {
     @Test func healthy() throws {
-        let verdict = StatusVerdict(try Sample.healthy())
+        let verdict = ClusterHealth(try SampleStatus.healthy())
         #expect(verdict.code == .success && verdict.line == "healthy")
     }
 
     /// A node of an earlier release reports no problems, so the CLI evaluates them itself.
     @Test func eachTroubleDegrades() throws {
-        #expect(StatusVerdict(try Sample.degraded()).problems.count == 2)
-        #expect(StatusVerdict(try Sample.degraded()).code == .failure)
+        #expect(ClusterHealth(try SampleStatus.degraded()).problems.count == 2)
+        #expect(ClusterHealth(try SampleStatus.degraded()).code == .failure)
     }
 
     @Test func whatTheNodeJudgedCounts() throws {
-        var status = try Sample.healthy()
+        var status = try SampleStatus.healthy()
         let time = WallTime(millisecondsSince1970: 0)
         for (severity, code) in [
             (Problem.Severity.warning, ExitCode.success), (.degraded, .failure), (.outage, .failure),
         ] {
             status.problems = [ProblemDocument(Problem("disk", severity, what: "full", effect: "none", since: time))]
-            #expect(StatusVerdict(status).code == code && StatusVerdict(status).line == "full")
+            #expect(ClusterHealth(status).code == code && ClusterHealth(status).line == "full")
         }
     }
 
     @Test func withoutQuorumThatIsWhatMatters() throws {
-        var status = try Sample.degraded()
+        var status = try SampleStatus.degraded()
         status.quorum = false
-        #expect(StatusVerdict(status).code == .noQuorum)
-        #expect(StatusVerdict(status).line.hasPrefix("no quorum: cannot reach gw3"))
+        #expect(ClusterHealth(status).code == .noQuorum)
+        #expect(ClusterHealth(status).line.hasPrefix("no quorum: cannot reach gw3"))
     }
 }

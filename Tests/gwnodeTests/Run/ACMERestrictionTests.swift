@@ -7,14 +7,14 @@ import gwnode
 @Suite struct ACMERestrictionTests {
     @Test(arguments: ["https://ca.test/dir", "https://localhost.test/dir", "https://192.0.2.1:14000/dir"])
     func otherHostsAreRefused(text: String) throws {
-        let directory = try #require(WebAddress(text))
-        #expect(throws: TLSFailure("\(text) is not on loopback; unset GWNODE_ACME_LOOPBACK_ONLY to use it")) {
+        let directory = try #require(HTTPURL(text))
+        #expect(throws: TLSError("\(text) is not on loopback; unset GWNODE_ACME_LOOPBACK_ONLY to use it")) {
             try ACMERestriction.check(directory)
         }
     }
 
     @Test(arguments: ["https://localhost:14000/dir", "http://127.0.0.2/dir", "https://[::1]:14000/dir"])
     func loopbackIsAllowed(text: String) throws {
-        try ACMERestriction.check(try #require(WebAddress(text)))
+        try ACMERestriction.check(try #require(HTTPURL(text)))
     }
 }

@@ -43,7 +43,7 @@ extension AdminHandler {
             }
             if let refusal = Self.refusal(expected, in: state) { return respond(refusal) }
             let source: String
-            do throws(AdminRoute.Refused) {
+            do throws(AdminAction.Rejection) {
                 guard let edited = try edit.applied(to: state.configuration?.source ?? "{ upstreams: [] }") else {
                     return respond(.json(RevisionDocument(revision: state.revision.number)))
                 }
@@ -73,12 +73,12 @@ extension AdminResponse {
     }
 
     static func unknown(upstream name: String, known: [String]) -> AdminResponse {
-        .problem(404, "there is no upstream \(name)", right: Suggestion.text(for: name, among: known))
+        .problem(404, "there is no upstream \(name)", right: NameSuggestion.text(for: name, among: known))
     }
 
     static func unknown(_ backend: BackendKey, known: [String]) -> AdminResponse {
         .problem(
             404, "upstream \(backend.upstream) has no backend \(backend.address)",
-            right: Suggestion.text(for: backend.address.description, among: known))
+            right: NameSuggestion.text(for: backend.address.description, among: known))
     }
 }

@@ -14,7 +14,7 @@ extension AdminHandler {
         guard let from = from ?? state.history.last?.revision else { return noEarlierRevision }
         guard let old = state.configuration(at: from) else { return missing(from, in: state) }
         guard let new = state.configuration(at: to ?? state.revision) else { return missing(to, in: state) }
-        let difference = LineDifference(from: old.source, to: new.source)
+        let difference = LineDiff(from: old.source, to: new.source)
         return .text(difference.unified(from: "revision \(old.revision)", to: "revision \(new.revision)"))
     }
 

@@ -3,7 +3,7 @@ import Posix
 extension AdminHandler {
     /// Explains how the active configuration would route `request`, given the backends that are currently usable.
     func explain(
-        _ request: ExplainedRequest, _ consistency: AdminServices.Consistency,
+        _ request: RequestToExplain, _ consistency: AdminServices.Consistency,
         _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         services.readState(consistency) { [services] state in
@@ -17,7 +17,7 @@ extension AdminHandler {
     }
 
     private static func explain(
-        _ request: ExplainedRequest, _ state: ClusterState, _ status: StatusDocument
+        _ request: RequestToExplain, _ state: ClusterState, _ status: StatusDocument
     ) -> AdminResponse {
         guard let source = state.configuration?.source,
             let configuration = try? GatewayConfiguration.reading(Array(source.utf8), file: "", of: .stored).value
@@ -26,7 +26,7 @@ extension AdminHandler {
                 409, "there is no active configuration that this version of gwnode can read",
                 right: "apply one, or query a node that runs the newest version")
         }
-        do throws(SampleRequest.Fault) {
+        do throws(SyntheticRequest.ParseError) {
             return .json(
                 try ExplanationDocument(of: request, in: configuration, consumers: state.consumers) { name in
                     let backends = status.upstreams.first { $0.name == name }?.backends ?? []

@@ -5,7 +5,7 @@ package struct AdminHandler: Sendable {
     let services: AdminServices
     private let names: Set<String>
     private let token: AdminToken?
-    let edits = EditQueue()
+    let edits = ConfigurationEditQueue()
 
     /// - Parameters:
     ///   - allowedHosts: The lowercase host names under which clients may reach the API.
@@ -19,9 +19,9 @@ package struct AdminHandler: Sendable {
     var needsToken: Bool { token != nil }
 
     /// Decides from the request head alone whether the request is admitted, before its body is read.
-    package func judge(_ head: AdminRequest) -> AdminRequestReader.Judgement {
-        do throws(AdminRoute.Refused) {
-            let admitted = try AdminRoute.admit(head, names: names, token: token)
+    package func judge(_ head: AdminRequest) -> AdminRequestReader.Admission {
+        do throws(AdminAction.Rejection) {
+            let admitted = try AdminAction.admit(head, names: names, token: token)
             return admitted.operation.isOpen && token != nil ? .open : .known
         } catch {
             return .refused(error.response)
@@ -33,9 +33,9 @@ package struct AdminHandler: Sendable {
         let respond = { @Sendable (response: AdminResponse) in
             respond(response.about(request.path).unlessKnown(request))
         }
-        do throws(AdminRoute.Refused) {
+        do throws(AdminAction.Rejection) {
             serve(
-                try AdminRoute.find(request, names: names, token: token), author: request.author, respond)
+                try AdminAction.find(request, names: names, token: token), author: request.author, respond)
         } catch {
             respond(error.response)
         }
@@ -45,7 +45,7 @@ package struct AdminHandler: Sendable {
     package func begin() { services.begin() }
 
     private func serve(
-        _ route: AdminRoute, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
+        _ route: AdminAction, author: String, _ respond: @escaping @Sendable (AdminResponse) -> Void
     ) {
         switch route {
         case .document: respond(.json(OpenAPIDocument.make(version: services.node().version)))
@@ -53,7 +53,7 @@ package struct AdminHandler: Sendable {
         case .node: respond(.json(services.node()))
         case .upgrade: services.upgrade { respond(Self.response($0) { .json($0) }) }
         case .status(let consistency): answer(consistency, respond) { .json($0) }
-        case .health(let consistency): answer(consistency, respond) { .json(HealthDocument(StatusVerdict($0))) }
+        case .health(let consistency): answer(consistency, respond) { .json(HealthDocument(ClusterHealth($0))) }
         case .leader(let consistency): answer(consistency, respond) { .json(LeaderDocument($0)) }
         case .live: respond(.text("live\n"))
         case .dashboard: respond(.dashboard())
@@ -84,7 +84,7 @@ package struct AdminHandler: Sendable {
         case .changeMember(let wish):
             services.changeMember(MemberChange(wish, author: author, at: .now())) { respond(Self.response(wish: $0)) }
         case .moveLeadership(let target):
-            services.moveLeadership(LeadershipMove(to: target, author: author, at: .now())) {
+            services.moveLeadership(LeadershipTransferRequest(to: target, author: author, at: .now())) {
                 respond(Self.response(wish: $0))
             }
         case .readConfiguration(let revision, let consistency):
@@ -170,12 +170,12 @@ package struct AdminHandler: Sendable {
 
     /// Returns 202 for a committed member change or leadership transfer. The leader carries it out asynchronously, and
     /// the status shows its progress.
-    private static func response(wish result: Result<Void, AdminFailure>) -> AdminResponse {
+    private static func response(wish result: Result<Void, AdminError>) -> AdminResponse {
         response(result) { .json(WishDocument(accepted: true), status: 202) }
     }
 
     static func response<Value>(
-        _ result: Result<Value, AdminFailure>, success: (Value) -> AdminResponse
+        _ result: Result<Value, AdminError>, success: (Value) -> AdminResponse
     ) -> AdminResponse {
         switch result {
         case .success(let value): success(value)
@@ -183,7 +183,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    static func response(_ failure: AdminFailure) -> AdminResponse {
+    static func response(_ failure: AdminError) -> AdminResponse {
         switch failure {
         case .invalid(let problems):
             .problem(
@@ -199,7 +199,7 @@ package struct AdminHandler: Sendable {
         }
     }
 
-    private static func status(of refusal: Refusal) -> UInt16 {
+    private static func status(of refusal: CommandRefusal) -> UInt16 {
         switch refusal {
         case .beyondLimit: 400
         case .revisionConflict, .keyConflict: 412

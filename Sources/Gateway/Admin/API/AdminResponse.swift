@@ -9,7 +9,7 @@ package struct AdminResponse: Sendable {
     /// The `Allow` value of a 405 response.
     package var allow: String?
     /// The subscription whose events follow `body` if this response is an event stream.
-    package var stream: LiveSubscription?
+    package var stream: EventStreamSubscription?
     package var contentPolicy: String?
     /// The `WWW-Authenticate` value of a 401 response.
     package var challenge: String?
@@ -33,7 +33,7 @@ package struct AdminResponse: Sendable {
     }
 
     /// Returns a response that stays open and delivers server-sent events.
-    package static func stream(_ subscription: LiveSubscription) -> AdminResponse {
+    package static func stream(_ subscription: EventStreamSubscription) -> AdminResponse {
         var response = AdminResponse(contentType: "text/event-stream", body: [])
         response.stream = subscription
         return response

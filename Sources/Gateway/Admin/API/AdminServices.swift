@@ -10,7 +10,7 @@ package struct AdminServices: Sendable {
     /// Returns the reason why the node cannot serve clients, or nil if it is ready.
     package var unreadiness: @Sendable () -> String?
     package var metrics: @Sendable () -> NodeMetrics
-    package var live: @Sendable () -> LiveView
+    package var live: @Sendable () -> LiveClusterView
     package var readState: @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void
     /// Validates the text of a configuration and returns one line per problem. The result is empty if the text is
     /// valid.
@@ -19,12 +19,12 @@ package struct AdminServices: Sendable {
     package var setMode: @Sendable (BackendKey, BackendMode, _ author: String, @escaping Completion<Void>) -> Void
     /// Proposes a member change. Completes when the request is committed, not when the leader has carried it out.
     package var changeMember: @Sendable (MemberChange, @escaping Completion<Void>) -> Void
-    package var moveLeadership: @Sendable (LeadershipMove, @escaping Completion<Void>) -> Void
+    package var moveLeadership: @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void
     /// Replaces this process with the installed binary. Completes when the new process has taken over or the upgrade
     /// has failed.
     package var upgrade: @Sendable (@escaping Completion<UpgradeDocument>) -> Void
-    package var keys: Keys
-    package var registrations: Registering
+    package var keys: KeyValueServices
+    package var registrations: RegistrationServices
     package var changeConsumer: @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void
     package var purgeCache: @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void
     /// Takes a backup of the complete replicated state.
@@ -33,7 +33,7 @@ package struct AdminServices: Sendable {
     /// submitted.
     package var begin: @Sendable () -> Void
 
-    package struct Registering: Sendable {
+    package struct RegistrationServices: Sendable {
         /// Adds or renews a registration. Completes with true if it already existed and was only renewed.
         package var put: @Sendable (RegistrationKey, Registration, @escaping Completion<Bool>) -> Void
         package var remove: @Sendable (RegistrationKey, @escaping Completion<Void>) -> Void
@@ -47,7 +47,7 @@ package struct AdminServices: Sendable {
         }
     }
 
-    package struct Keys: Sendable {
+    package struct KeyValueServices: Sendable {
         /// Reads a key. Completes with nil if the key does not exist.
         package var read: @Sendable (KeyName, Consistency, @escaping Completion<KeyRecord?>) -> Void
         package var list: @Sendable (_ prefix: String, Consistency, @escaping Completion<KeyListing>) -> Void
@@ -65,7 +65,7 @@ package struct AdminServices: Sendable {
         }
     }
 
-    package typealias Completion<Value> = @Sendable (Result<Value, AdminFailure>) -> Void
+    package typealias Completion<Value> = @Sendable (Result<Value, AdminError>) -> Void
 
     package enum Consistency: Equatable, Sendable {
         /// The read reflects every change that was acknowledged before the request.
@@ -79,15 +79,15 @@ package struct AdminServices: Sendable {
         node: @escaping @Sendable () -> NodeDocument,
         unreadiness: @escaping @Sendable () -> String?,
         metrics: @escaping @Sendable () -> NodeMetrics,
-        live: @escaping @Sendable () -> LiveView,
+        live: @escaping @Sendable () -> LiveClusterView,
         readState: @escaping @Sendable (Consistency, @escaping Completion<ClusterState>) -> Void,
         validate: @escaping @Sendable (_ source: String, _ name: String) -> [String],
         apply: @escaping @Sendable (ConfigurationUpload, @escaping Completion<AppliedConfiguration>) -> Void,
         setMode: @escaping @Sendable (BackendKey, BackendMode, String, @escaping Completion<Void>) -> Void,
         changeMember: @escaping @Sendable (MemberChange, @escaping Completion<Void>) -> Void,
-        moveLeadership: @escaping @Sendable (LeadershipMove, @escaping Completion<Void>) -> Void,
+        moveLeadership: @escaping @Sendable (LeadershipTransferRequest, @escaping Completion<Void>) -> Void,
         upgrade: @escaping @Sendable (@escaping Completion<UpgradeDocument>) -> Void,
-        keys: Keys, registrations: Registering,
+        keys: KeyValueServices, registrations: RegistrationServices,
         changeConsumer: @escaping @Sendable (ConsumerChange, @escaping Completion<Void>) -> Void,
         purgeCache: @escaping @Sendable (CachePurgeChange, @escaping Completion<Void>) -> Void,
         snapshot: @escaping @Sendable (Consistency, @escaping Completion<SnapshotArchive>) -> Void,
@@ -155,10 +155,10 @@ package struct AppliedConfiguration: Sendable {
 }
 
 /// The reason why an admin operation failed.
-package enum AdminFailure: Error, Sendable {
+package enum AdminError: Error, Sendable {
     /// The configuration is invalid. The payload has one line per problem.
     case invalid([String])
-    case refused(Refusal)
+    case refused(CommandRefusal)
     /// The binary upgrade did not happen, for the given reason.
     case upgrade(String)
     /// The cluster is temporarily unavailable. Nothing was changed, and a later retry may succeed.

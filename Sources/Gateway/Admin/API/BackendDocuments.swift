@@ -6,7 +6,7 @@ package struct BackendModeDocument: Codable, Sendable {
 }
 
 /// The body of `PUT /v1/upstreams/{upstream}/backends/{address}`.
-package struct BackendWeightDocument: Codable, Sendable, DescribedDocument {
+package struct BackendWeightDocument: Codable, Sendable, SchemaAnnotated {
     /// The backend's weight. If omitted, an existing backend keeps its weight and a new one gets 1.
     package var weight: Int?
 

@@ -4,20 +4,20 @@ package enum ConfigurationEdit: Sendable {
     case routeWeight(RouteWeightEdit)
 
     /// Returns `source` with the edit applied, or nil if the edit changes nothing.
-    func applied(to source: String) throws(AdminRoute.Refused) -> String? {
+    func applied(to source: String) throws(AdminAction.Rejection) -> String? {
         switch self {
         case .backend(let edit):
-            do throws(BackendEdit.Refusal) { return try edit.applied(to: source) } catch {
-                throw AdminRoute.Refused(response: Self.response(to: error))
+            do throws(BackendEdit.EditError) { return try edit.applied(to: source) } catch {
+                throw AdminAction.Rejection(response: Self.response(to: error))
             }
         case .routeWeight(let edit):
-            do throws(RouteWeightEdit.Refusal) { return try edit.applied(to: source) } catch {
-                throw AdminRoute.Refused(response: Self.response(to: error))
+            do throws(RouteWeightEdit.EditError) { return try edit.applied(to: source) } catch {
+                throw AdminAction.Rejection(response: Self.response(to: error))
             }
         }
     }
 
-    private static func response(to refusal: BackendEdit.Refusal) -> AdminResponse {
+    private static func response(to refusal: BackendEdit.EditError) -> AdminResponse {
         switch refusal {
         case .unknownUpstream(let name, let known): .unknown(upstream: name, known: known)
         case .unknownBackend(let backend, let known): .unknown(backend, known: known)
@@ -25,17 +25,17 @@ package enum ConfigurationEdit: Sendable {
         }
     }
 
-    private static func response(to refusal: RouteWeightEdit.Refusal) -> AdminResponse {
+    private static func response(to refusal: RouteWeightEdit.EditError) -> AdminResponse {
         switch refusal {
         case .unknownRoute(let name, let known):
-            .problem(404, "there is no route \(name) with a split", right: Suggestion.text(for: name, among: known))
+            .problem(404, "there is no route \(name) with a split", right: NameSuggestion.text(for: name, among: known))
         case .ambiguousRoute(let name, let known):
             .problem(
                 409, "several routes with a split are called \(name)",
                 right: "be more specific, as in \(known.joined(separator: " or ")), or name the route")
         case .unknownUpstream(let name, let route, let known):
             .problem(
-                404, "the split of \(route) has no upstream \(name)", right: Suggestion.text(for: name, among: known))
+                404, "the split of \(route) has no upstream \(name)", right: NameSuggestion.text(for: name, among: known))
         case .unreadable: unreadable
         }
     }

@@ -29,7 +29,7 @@ package struct ConsumersDocument: Codable, Sendable {
 }
 
 /// The body of `PUT /v1/consumers/{consumer}`.
-package struct ConsumerDocument: Codable, Sendable, DescribedDocument {
+package struct ConsumerDocument: Codable, Sendable, SchemaAnnotated {
     /// The groups that the consumer belongs to. The default is none.
     package var groups: [String]?
 
@@ -46,7 +46,7 @@ package struct ConsumerDocument: Codable, Sendable, DescribedDocument {
 }
 
 /// The body of `PUT /v1/consumers/{consumer}/password`.
-package struct PasswordDocument: Codable, Sendable, DescribedDocument {
+package struct PasswordDocument: Codable, Sendable, SchemaAnnotated {
     package var password: String
 
     package init(password: String) { self.password = password }

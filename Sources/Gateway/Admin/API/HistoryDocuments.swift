@@ -58,7 +58,7 @@ package struct EventsDocument: Codable, Sendable {
     /// The latest sequence number. A client passes it as `after` in its next request.
     package var last: UInt64
 
-    package init(_ journal: Journal, after: UInt64) {
+    package init(_ journal: EventJournal, after: UInt64) {
         events = journal.entries.filter { $0.sequence > after }.map { entry in
             Event(
                 sequence: entry.sequence, at: entry.at.description, kind: entry.event.kind,

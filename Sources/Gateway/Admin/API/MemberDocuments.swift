@@ -50,7 +50,7 @@ package struct WishDocument: Codable, Sendable {
     package var accepted: Bool
 }
 
-extension NewMemberDocument: DescribedDocument {
+extension NewMemberDocument: SchemaAnnotated {
     static var properties: [String: [String: JSONValue]] {
         let address: [String: JSONValue] = ["description": "HOST:PORT.", "examples": ["10.0.0.4:8101"]]
         return [

@@ -1,7 +1,7 @@
 import Posix
 
 /// The body of `PUT /v1/upstreams/{upstream}/registrations/{name}`.
-package struct RegistrationDocument: Codable, Sendable, DescribedDocument {
+package struct RegistrationDocument: Codable, Sendable, SchemaAnnotated {
     package var address: String
     /// How long the registration lasts unless it is renewed.
     package var ttlSeconds: Int

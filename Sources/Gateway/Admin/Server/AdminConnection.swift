@@ -22,7 +22,7 @@ package final class AdminConnection {
     }
 
     /// The part of a request that the connection is waiting for, which determines the read timeout.
-    private enum Awaited {
+    private enum ReadStage {
         case request
         case restOfHead
         case restOfBody
@@ -43,7 +43,7 @@ package final class AdminConnection {
     private var phase = Phase.reading
     /// The part of the request that is expected next. A new connection starts as if in the middle of a head, so that a
     /// client that connects and sends nothing gets the head timeout instead of the longer idle timeout.
-    private var awaited = Awaited.restOfHead
+    private var awaited = ReadStage.restOfHead
     private var output: [UInt8] = []
     private var written = 0
     private var closesAfterAnswer = false
@@ -55,9 +55,9 @@ package final class AdminConnection {
     package private(set) var deadline: Instant
 
     package init(
-        _ socket: consuming FileDescriptor, author: String, origin: IPAddress? = nil, security: AdminSecurity? = nil,
-        judge: @escaping AdminRequestReader.Judge, at now: Instant
-    ) throws(TLSFailure) {
+        _ socket: consuming FileDescriptor, author: String, origin: IPAddress? = nil, security: AdminServerTLS? = nil,
+        judge: @escaping AdminRequestReader.AdmissionCheck, at now: Instant
+    ) throws(TLSError) {
         self.socket = try AdminSocket(socket, security, peer: author, at: now)
         address = author
         self.origin = origin
@@ -67,13 +67,13 @@ package final class AdminConnection {
     }
 
     /// The properties that decide whether this connection is evicted when the server is full.
-    package var guest: AdminPlaces.Guest {
+    package var guest: AdminConnectionEviction.Candidate {
         let rests =
             switch phase {
             case .reading: !reader.isInsideBody
             case .answering, .writing, .streaming, .lingering, .closed: false
             }
-        return AdminPlaces.Guest(
+        return AdminConnectionEviction.Candidate(
             origin: origin, isKnown: reader.isKnown || socket.member != nil, restsSince: rests ? restsSince : nil)
     }
 
@@ -166,7 +166,7 @@ package final class AdminConnection {
             queue(.problem(504, "the node timed out; a change may still take effect"), at: now)
         case .streaming where output.isEmpty:
             deadline = now + AdminLimits.streamSilence
-            stream(LiveFeed.heartbeat, at: now)
+            stream(EventStreamFeed.heartbeat, at: now)
         case .reading, .writing, .streaming, .lingering, .closed:
             phase = .closed
         }
@@ -203,7 +203,7 @@ package final class AdminConnection {
 
     /// Gives each part of a request its own deadline, counted from when that part starts.
     private func noteProgress(at now: Instant) {
-        let next: Awaited = reader.isInsideBody ? .restOfBody : reader.isInsideRequest ? .restOfHead : awaited
+        let next: ReadStage = reader.isInsideBody ? .restOfBody : reader.isInsideRequest ? .restOfHead : awaited
         guard next != awaited else { return }
         awaited = next
         deadline = now + next.time

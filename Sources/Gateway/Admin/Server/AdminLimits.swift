@@ -9,7 +9,7 @@ package enum AdminLimits {
     package static let strangers = 192
     package static let headBytes = 16 << 10
     /// The maximum size of a request body, which is that of the largest configuration that can be replicated.
-    package static let bodyBytes = Command.Limit.sourceBytes
+    package static let bodyBytes = ClusterCommand.Limit.sourceBytes
     /// The time allowed from the accept, or from the first byte of a later request, to the end of the request head.
     package static let headTime = Nanoseconds.seconds(10)
     /// The time allowed from the end of a request's head to the end of its body.

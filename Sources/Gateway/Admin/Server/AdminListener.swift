@@ -3,12 +3,12 @@ import Posix
 
 final class AdminListener: Sendable {
     /// The address that the socket listens on. If port 0 was requested, this has the port that the kernel chose.
-    let endpoint: AdminPlace
+    let endpoint: AdminAddress
     private let socket: FileDescriptor
 
     /// - Parameter inherited: A socket that already listens on `endpoint`, to be used instead of a new one.
     init(
-        _ endpoint: AdminPlace, _ rights: AdminSocketRights, inheriting inherited: Int32? = nil
+        _ endpoint: AdminAddress, _ rights: AdminSocketPermissions, inheriting inherited: Int32? = nil
     ) throws(AdminServerError) {
         if let inherited {
             socket = FileDescriptor(owning: inherited)
@@ -17,7 +17,7 @@ final class AdminListener: Sendable {
         }
         switch endpoint {
         case .unix(let path):
-            let rights = UnixSocket.Rights(
+            let rights = UnixSocket.Permissions(
                 mode: rights.mode, owner: try Self.user(rights.owner), group: try Self.group(rights.group))
             do throws(SystemError) { socket = try UnixSocket.listen(on: path, rights: rights) } catch {
                 throw .system(endpoint, error)

@@ -27,8 +27,8 @@ final class AdminLoop: @unchecked Sendable {
     private let listener: AdminListener
     private let mailbox: Mailbox<Event>
     private let handler: AdminHandler
-    private let security: AdminSecurity?
-    private let hasPostedNews: NewsFlag
+    private let security: AdminServerTLS?
+    private let hasPostedNews: CoalescingFlag
     private let poller: Poller
     private let fields = FieldTable()
     private var connections: [UInt64: AdminConnection] = [:]
@@ -37,11 +37,11 @@ final class AdminLoop: @unchecked Sendable {
     private var acceptPausedUntil: Instant?
     private var isLeft = false
     private var isStopping = false
-    private var live = LiveStreams()
+    private var live = EventStreamSubscribers()
 
     init(
-        listener: AdminListener, mailbox: Mailbox<Event>, handler: AdminHandler, security: AdminSecurity?,
-        hasPostedNews: NewsFlag
+        listener: AdminListener, mailbox: Mailbox<Event>, handler: AdminHandler, security: AdminServerTLS?,
+        hasPostedNews: CoalescingFlag
     ) throws(SystemError) {
         self.listener = listener
         self.mailbox = mailbox
@@ -101,7 +101,7 @@ final class AdminLoop: @unchecked Sendable {
     private func acceptWaiting(at now: Instant) {
         while true {
             let isCrowded = connections.count >= AdminLimits.strangers
-            let leavers = isCrowded ? AdminPlaces.leavers(among: connections.mapValues(\.guest)) : []
+            let leavers = isCrowded ? AdminConnectionEviction.leavers(among: connections.mapValues(\.guest)) : []
             guard connections.count < AdminLimits.connections || !leavers.isEmpty else { break }
             var peer = AdminListener.Peer()
             do throws(SystemError) {
@@ -125,7 +125,7 @@ final class AdminLoop: @unchecked Sendable {
     private func connection(
         _ socket: consuming FileDescriptor, _ peer: AdminListener.Peer, at now: Instant
     ) -> AdminConnection? {
-        do throws(TLSFailure) {
+        do throws(TLSError) {
             return try AdminConnection(
                 socket, author: peer.author, origin: peer.origin, security: security, judge: handler.judge, at: now)
         } catch {
@@ -175,7 +175,7 @@ final class AdminLoop: @unchecked Sendable {
 
 
     private func beginStream(
-        _ subscription: LiveSubscription, _ response: AdminResponse, _ connection: AdminConnection, _ token: UInt64,
+        _ subscription: EventStreamSubscription, _ response: AdminResponse, _ connection: AdminConnection, _ token: UInt64,
         at now: Instant
     ) {
         guard live.watchers.count < AdminLimits.streams else {
@@ -189,7 +189,7 @@ final class AdminLoop: @unchecked Sendable {
         // Publish pending changes first, so that existing subscribers do not miss anything that the new one gets in its
         // initial messages.
         send(live.feed.messages(on: view), at: now)
-        connection.stream(LiveFeed.greeting(subscription, view), at: now)
+        connection.stream(EventStreamFeed.greeting(subscription, view), at: now)
         live.watchers[token] = subscription
     }
 
@@ -198,7 +198,7 @@ final class AdminLoop: @unchecked Sendable {
         send(live.feed.messages(on: handler.services.live()), at: now)
     }
 
-    private func send(_ messages: [LiveFeed.Message], at now: Instant) {
+    private func send(_ messages: [EventStreamFeed.Message], at now: Instant) {
         for (token, subscription) in live.watchers {
             guard let connection = connections[token] else { continue }
             let wanted = messages.filter { subscription.topics.contains($0.topic) }

@@ -13,7 +13,7 @@ package struct AdminRequestReader {
     }
 
     /// A request whose head has been parsed but whose body is still incomplete.
-    private struct Pending {
+    private struct PendingRequest {
         var request: AdminRequest
         var isPersistent: Bool
         var expectsContinue: Bool
@@ -21,25 +21,25 @@ package struct AdminRequestReader {
     }
 
     /// The result of checking a request head before any of the body is read.
-    package enum Judgement: Sendable {
+    package enum Admission: Sendable {
         case refused(AdminResponse)
         case open
         /// The client has presented the credentials that the server requires, if any.
         case known
     }
 
-    package typealias Judge = (AdminRequest) -> Judgement
+    package typealias AdmissionCheck = (AdminRequest) -> Admission
 
     /// The client identity to assign to subsequent requests.
     var author: String
     /// Whether any request on this connection has been authenticated.
     package private(set) var isKnown = false
-    private let judge: Judge
+    private let judge: AdmissionCheck
     private var input: [UInt8] = []
     private var progress = ParseProgress()
-    private var pending: Pending?
+    private var pending: PendingRequest?
 
-    package init(author: String, judge: @escaping Judge) {
+    package init(author: String, judge: @escaping AdmissionCheck) {
         self.author = author
         self.judge = judge
     }
@@ -97,7 +97,7 @@ package struct AdminRequestReader {
         // the same error response.
         case .refused(let refusal): if bodyBytes > 0 { return refusal.about(path) }
         }
-        pending = Pending(
+        pending = PendingRequest(
             request: request, isPersistent: head.traits.isPersistent,
             expectsContinue: head.traits.expectsContinue, bodyBytes: bodyBytes)
         return nil
@@ -137,7 +137,7 @@ package struct AdminRequestReader {
 
     /// Returns the error response for a parse error. TRACE and CONNECT, which the parser rejects, get 405 because they
     /// are known methods that no resource supports (RFC 9110, section 15.5.6).
-    private static func answer(to fault: HTTPFault) -> AdminResponse {
+    private static func answer(to fault: HTTPError) -> AdminResponse {
         guard fault == .unsupportedMethod else { return .problem(fault.status, "\(fault.reason) (\(fault.section))") }
         var response = AdminResponse.problem(405, "method not allowed", right: "see /v1/openapi.json")
         response.allow = "GET, HEAD, PUT, POST, DELETE"

@@ -5,11 +5,11 @@ import TLS
 /// The HTTP/1.1 server of the admin API, which runs on its own thread.
 package final class AdminServer: Sendable {
     /// The address that the server listens on. If port 0 was requested, this has the port that the kernel chose.
-    package let endpoint: AdminPlace
+    package let endpoint: AdminAddress
     private let listener: AdminListener
     private let mailbox: Mailbox<AdminLoop.Event>
     private let thread: Thread
-    private let hasPostedNews: NewsFlag
+    private let hasPostedNews: CoalescingFlag
     private let isLeft = Atomic(false)
 
     /// Starts listening and serving. An address that other machines can reach is refused unless clients must present a
@@ -18,7 +18,7 @@ package final class AdminServer: Sendable {
     /// If `certificate` is given, the server takes ownership of it, and clients must use TLS and present a certificate
     /// from the same CA.
     package init(
-        _ endpoint: AdminPlace, rights: AdminSocketRights = .standard, inheriting inherited: Int32? = nil,
+        _ endpoint: AdminAddress, rights: AdminSocketPermissions = .standard, inheriting inherited: Int32? = nil,
         handler: AdminHandler, certificate: sending NodeCertificate? = nil
     ) throws(AdminServerError) {
         guard endpoint.isLocal || handler.needsToken || certificate != nil else {
@@ -30,10 +30,10 @@ package final class AdminServer: Sendable {
         do throws(SystemError) {
             let mailbox = try Mailbox<AdminLoop.Event>(capacity: AdminLoop.mailboxCapacity)
             self.mailbox = mailbox
-            let hasPostedNews = NewsFlag()
+            let hasPostedNews = CoalescingFlag()
             self.hasPostedNews = hasPostedNews
             let loop = try AdminLoop(
-                listener: listener, mailbox: mailbox, handler: handler, security: certificate.map(AdminSecurity.init),
+                listener: listener, mailbox: mailbox, handler: handler, security: certificate.map(AdminServerTLS.init),
                 hasPostedNews: hasPostedNews)
             thread = try Thread(name: "admin") { loop.run() }
         } catch {
@@ -66,11 +66,11 @@ package final class AdminServer: Sendable {
 }
 
 package enum AdminServerError: Error, Equatable, Sendable, CustomStringConvertible {
-    case reachableFromOutside(AdminPlace)
+    case reachableFromOutside(AdminAddress)
     case noAddress(HostPort)
     /// The user or group does not exist on this machine. The payload is `"user"` or `"group"`, followed by the name.
     case unknown(String, String)
-    case system(AdminPlace, SystemError)
+    case system(AdminAddress, SystemError)
 
     package var description: String {
         switch self {

@@ -5,7 +5,7 @@ import TLS
 /// The socket of an admin connection. With TLS, it encrypts and decrypts transparently and reports errors as a plain
 /// socket does.
 final class AdminSocket {
-    enum Received {
+    enum ReceiveResult {
         case bytes
         case waits
         case ended
@@ -17,15 +17,15 @@ final class AdminSocket {
     private static let sendBytes = 16 << 10
 
     private let socket: FileDescriptor
-    private let security: AdminSecurity?
+    private let security: AdminServerTLS?
     private let peer: String
-    private var session: TLSSession?
+    private var session: BufferedTLSConnection?
     private var pending: [UInt8] = []
     /// The identity in the peer's certificate. Nil before the handshake completes, and without TLS.
-    private(set) var member: MemberName?
+    private(set) var member: ClusterIdentity?
 
-    init(_ socket: consuming FileDescriptor, _ security: AdminSecurity?, peer: String, at now: Instant)
-        throws(TLSFailure)
+    init(_ socket: consuming FileDescriptor, _ security: AdminServerTLS?, peer: String, at now: Instant)
+        throws(TLSError)
     {
         self.socket = socket
         self.security = security
@@ -34,11 +34,11 @@ final class AdminSocket {
     }
 
     /// Reads from the socket and passes the plaintext to `consume`.
-    func receive(_ take: (UnsafeRawBufferPointer) -> Void) -> Received {
+    func receive(_ take: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult {
         while true {
             let step = withUnsafeTemporaryAllocation(byteCount: AdminLimits.receiveBytes, alignment: 1) { buffer in
                 let count = retryingOnInterrupt { recv(socket.raw, buffer.baseAddress!, buffer.count, 0) }
-                if count < 0 { return errno == EAGAIN || errno == EWOULDBLOCK ? Received?.some(.waits) : .failed }
+                if count < 0 { return errno == EAGAIN || errno == EWOULDBLOCK ? ReceiveResult?.some(.waits) : .failed }
                 if count == 0 { return .ended }
                 return decrypt(UnsafeRawBufferPointer(rebasing: buffer[..<count]), take)
             }
@@ -47,14 +47,14 @@ final class AdminSocket {
     }
 
     /// Decrypts `bytes` and passes the plaintext to `consume`. Returns nil if they contained no application data.
-    private func decrypt(_ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) -> Void) -> Received? {
+    private func decrypt(_ bytes: UnsafeRawBufferPointer, _ take: (UnsafeRawBufferPointer) -> Void) -> ReceiveResult? {
         guard let session else {
             take(bytes)
             return .bytes
         }
         // Hold the plaintext back until the peer's identity has been verified.
         var plain: [UInt8] = []
-        do throws(TLSFailure) { try session.receive(bytes) { plain += $0 } } catch {
+        do throws(TLSError) { try session.receive(bytes) { plain += $0 } } catch {
             takeOutput(session)
             _ = flush()
             if error == .noTLS, member == nil { answerInPlain() }
@@ -78,7 +78,7 @@ final class AdminSocket {
     }
 
     private func answerInPlain() {
-        let answer = AdminSecurity.plainAnswer
+        let answer = AdminServerTLS.plainAnswer
         _ = Glibc.send(socket.raw, answer, answer.count, Int32(MSG_NOSIGNAL))
         shutdown(socket.raw, Int32(SHUT_WR))
     }
@@ -92,7 +92,7 @@ final class AdminSocket {
             return -1
         }
         let part = Array(bytes.prefix(Self.sendBytes))
-        do throws(TLSFailure) { try session.send(part) } catch {
+        do throws(TLSError) { try session.send(part) } catch {
             errno = EPIPE
             return -1
         }
@@ -113,7 +113,7 @@ final class AdminSocket {
 
     func finish() { shutdown(socket.raw, Int32(SHUT_WR)) }
 
-    private func takeOutput(_ session: TLSSession) { session.takeOutput { pending += $0 } }
+    private func takeOutput(_ session: BufferedTLSConnection) { session.takeOutput { pending += $0 } }
 
     private func write(_ bytes: ArraySlice<UInt8>) -> Int {
         bytes.withUnsafeBytes { bytes in

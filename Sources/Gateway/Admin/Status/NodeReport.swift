@@ -12,34 +12,34 @@ package struct NodeReport: Equatable, Sendable {
     package var commitIndex: LogIndex
     package var appliedIndex: LogIndex
     package var heldAddresses: [IPAddress]
-    package var fence: Fence
+    package var fence: AddressFence
     package var guardIdentity: GuardIdentity?
     /// The I/O engine that the node's workers use. Never `auto`.
-    package var engine: EngineChoice
+    package var engine: EngineKind
     /// The key with which the node's guard signs its notices.
-    package var noticeKey: NoticeKey
+    package var noticeKey: NoticeSigningKey
     /// The number of in-flight requests per backend. Backends with none are omitted.
     package var activeRequests: [BackendKey: Int]
-    package var moved: MovedConnections
-    package var rebuilt: RebuiltConnections
+    package var moved: MovedConnectionCounts
+    package var rebuilt: RebuiltConnectionCounts
     /// The backends that this node's outlier detection has ejected.
     package var ejected: [BackendKey]
     /// The queues of the upstreams at which requests are waiting.
-    package var queues: [UpstreamQueue]
+    package var queues: [UpstreamQueueStatus]
     /// The serial numbers of the registrations that were recently renewed at this node.
     package var renewals: [UInt64]
     /// Human-readable problems with the node's certificate and key files.
     package var problems: [String]
     /// The latest traffic sample. It is included only in the first report after it was taken.
-    package var sample: LiveSample?
+    package var sample: TrafficSample?
 
     package init(
         pid: Int32, version: String, role: NodeRole, term: Term, commitIndex: LogIndex, appliedIndex: LogIndex,
-        heldAddresses: [IPAddress], fence: Fence, guardIdentity: GuardIdentity? = nil, engine: EngineChoice,
-        noticeKey: NoticeKey,
-        activeRequests: [BackendKey: Int], moved: MovedConnections = MovedConnections(),
-        rebuilt: RebuiltConnections = RebuiltConnections(), ejected: [BackendKey] = [],
-        queues: [UpstreamQueue] = [], renewals: [UInt64] = [], problems: [String] = [], sample: LiveSample? = nil
+        heldAddresses: [IPAddress], fence: AddressFence, guardIdentity: GuardIdentity? = nil, engine: EngineKind,
+        noticeKey: NoticeSigningKey,
+        activeRequests: [BackendKey: Int], moved: MovedConnectionCounts = MovedConnectionCounts(),
+        rebuilt: RebuiltConnectionCounts = RebuiltConnectionCounts(), ejected: [BackendKey] = [],
+        queues: [UpstreamQueueStatus] = [], renewals: [UInt64] = [], problems: [String] = [], sample: TrafficSample? = nil
     ) {
         self.pid = pid
         self.version = version
@@ -81,7 +81,7 @@ package struct NodeReport: Equatable, Sendable {
     package func encoded() -> [UInt8] {
         let whole = encoded(busiestBackends: Limit.backends)
         // With long upstream names the full backend list can exceed the frame limit, so fall back to half of it.
-        return whole.count <= FrameBody.infoLimit ? whole : encoded(busiestBackends: Limit.backends / 2)
+        return whole.count <= PeerFrameBody.infoLimit ? whole : encoded(busiestBackends: Limit.backends / 2)
     }
 
     private func encoded(busiestBackends: Int) -> [UInt8] {
@@ -127,7 +127,7 @@ package struct NodeReport: Equatable, Sendable {
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         let format = try reader.read(UInt8.self)
         guard format == Self.formatVersion else { throw .unknownVersion(format) }
@@ -140,44 +140,44 @@ package struct NodeReport: Equatable, Sendable {
         commitIndex = LogIndex(try reader.read())
         appliedIndex = LogIndex(try reader.read())
         heldAddresses = try reader.readList("held addresses", limit: GatewayConfiguration.Limit.virtualAddresses) {
-            reader throws(DecodingFault) in
+            reader throws(BinaryDecodingError) in
             IPAddress(high: try reader.read(), low: try reader.read())
         }
         let fenceOffset = reader.offset
-        guard let fence = Fence(rawValue: try reader.read()) else {
+        guard let fence = AddressFence(rawValue: try reader.read()) else {
             throw .invalid(what: "fence", offset: fenceOffset)
         }
         self.fence = fence
         guardIdentity = try reader.readOptional("guard")
         let engineOffset = reader.offset
-        guard let engine = EngineChoice(code: try reader.read()) else {
+        guard let engine = EngineKind(code: try reader.read()) else {
             throw .invalid(what: "engine", offset: engineOffset)
         }
         self.engine = engine
-        noticeKey = NoticeKey(first: try reader.read(), second: try reader.read())
+        noticeKey = NoticeSigningKey(first: try reader.read(), second: try reader.read())
         let active = try reader.readList("active requests", limit: Limit.backends) {
-            reader throws(DecodingFault) -> (BackendKey, Int) in
+            reader throws(BinaryDecodingError) -> (BackendKey, Int) in
             (try reader.readReportedBackend(), Int(try reader.read(UInt32.self)))
         }
         activeRequests = Dictionary(active) { first, _ in first }
-        moved = MovedConnections(
+        moved = MovedConnectionCounts(
             away: try reader.read(), here: try reader.read(), lost: try reader.read(),
             guarded: try reader.read())
-        rebuilt = RebuiltConnections(
+        rebuilt = RebuiltConnectionCounts(
             here: try reader.read(), ended: try reader.read(), gone: try reader.read(), known: try reader.read(),
             refused: try reader.read(), shared: try reader.read())
         ejected = try reader.readList("ejected backends", limit: Limit.ejected) {
-            reader throws(DecodingFault) in try reader.readReportedBackend()
+            reader throws(BinaryDecodingError) in try reader.readReportedBackend()
         }
-        queues = try reader.readList("queues", limit: Limit.queues) { reader throws(DecodingFault) in
-            UpstreamQueue(
-                upstream: try reader.readText("upstream", limit: Command.Limit.nameBytes),
+        queues = try reader.readList("queues", limit: Limit.queues) { reader throws(BinaryDecodingError) in
+            UpstreamQueueStatus(
+                upstream: try reader.readText("upstream", limit: ClusterCommand.Limit.nameBytes),
                 waiting: Int(try reader.read(UInt32.self)), isUpstreamFull: try reader.read(UInt8.self) == 1)
         }
         renewals = try reader.readList("renewals", limit: Registrations.Limit.count) {
-            reader throws(DecodingFault) in try reader.read(UInt64.self)
+            reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
         }
-        problems = try reader.readList("problems", limit: Limit.problems) { reader throws(DecodingFault) in
+        problems = try reader.readList("problems", limit: Limit.problems) { reader throws(BinaryDecodingError) in
             try reader.readText("problem", limit: Limit.problemBytes)
         }
         sample = try reader.readOptional("sample")
@@ -195,15 +195,15 @@ extension BinaryWriter {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readReportedBackend() throws(DecodingFault) -> BackendKey {
-        let upstream = try readText("upstream", limit: Command.Limit.nameBytes)
+    fileprivate mutating func readReportedBackend() throws(BinaryDecodingError) -> BackendKey {
+        let upstream = try readText("upstream", limit: ClusterCommand.Limit.nameBytes)
         let ip = IPAddress(high: try read(), low: try read())
         return BackendKey(upstream: upstream, address: SocketAddress(ip: ip, port: try read()))
     }
 }
 
 extension NodeRole {
-    package init(_ role: Role) {
+    package init(_ role: RaftRole) {
         switch role {
         case .leader: self = .leader
         case .follower: self = .follower
@@ -226,7 +226,7 @@ extension NodeRole {
     }
 }
 
-extension EngineChoice {
+extension EngineKind {
     fileprivate var code: UInt8 {
         switch self {
         case .auto: 0

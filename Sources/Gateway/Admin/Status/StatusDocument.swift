@@ -48,7 +48,7 @@ package struct StatusDocument: Codable, Equatable, Sendable {
     package struct Node: Codable, Equatable, Sendable {
         package var id: UInt64
         package var name: String
-        package var member: MemberDirectory.Standing
+        package var member: MemberDirectory.VotingRole
         /// The pending membership change of this node: `joining` or `leaving`.
         @NullIfAbsent package var transition: MemberDirectory.Transition?
         /// Whether the node is drained, so that it leads or holds virtual addresses only if no other node can.
@@ -73,8 +73,8 @@ package struct StatusDocument: Codable, Equatable, Sendable {
         /// The problems with the node's certificate and key files.
         package var problems: [String]
         /// Counts of the client connections that have migrated to or from this node since it started.
-        @NullIfAbsent package var movedConnections: MovedConnections?
-        @NullIfAbsent package var rebuiltConnections: RebuiltConnections?
+        @NullIfAbsent package var movedConnections: MovedConnectionCounts?
+        @NullIfAbsent package var rebuiltConnections: RebuiltConnectionCounts?
         package var raft: String
         package var admin: String
         @NullIfAbsent package var pid: Int32?

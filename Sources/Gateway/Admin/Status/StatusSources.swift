@@ -28,9 +28,9 @@ package struct StatusSources: Sendable {
     package var hasQuorum: Bool
     package var isStale: Bool
     package var ownReport: NodeReport
-    package var ownSample: LiveSample?
-    package var ownSupplement: NodeSupplement
-    package var sightings: [NodeID: Sighting]
+    package var ownSample: TrafficSample?
+    package var ownSupplement: ReportExtension
+    package var sightings: [NodeID: LastReport]
     /// The peers to which this node has an open connection. This reveals a process exit immediately, without waiting
     /// for `reportTimeout`.
     package var connected: [NodeID]
@@ -40,13 +40,13 @@ package struct StatusSources: Sendable {
     package var localBackends: [BackendKey: LocalBackend]
     /// The start times of problems that this node has seen before. If nil, derived problems are reported as starting
     /// now.
-    package var beginnings: ProblemBeginnings?
+    package var beginnings: ProblemStartTimeTracker?
 
     package init(
         cluster: String, now: Instant, node: NodeID, directory: MemberDirectory, leader: NodeID?,
-        hasQuorum: Bool, isStale: Bool, ownReport: NodeReport, ownSample: LiveSample? = nil,
-        ownSupplement: NodeSupplement? = nil,
-        sightings: [NodeID: Sighting], connected: [NodeID],
+        hasQuorum: Bool, isStale: Bool, ownReport: NodeReport, ownSample: TrafficSample? = nil,
+        ownSupplement: ReportExtension? = nil,
+        sightings: [NodeID: LastReport], connected: [NodeID],
         state: ClusterState, configuration: GatewayConfiguration?, localBackends: [BackendKey: LocalBackend]
     ) {
         self.cluster = cluster
@@ -58,7 +58,7 @@ package struct StatusSources: Sendable {
         self.isStale = isStale
         self.ownReport = ownReport
         self.ownSample = ownSample
-        self.ownSupplement = ownSupplement ?? NodeSupplement(pid: ownReport.pid)
+        self.ownSupplement = ownSupplement ?? ReportExtension(pid: ownReport.pid)
         self.sightings = sightings
         self.connected = connected
         self.state = state
@@ -101,7 +101,7 @@ package struct StatusSources: Sendable {
     }
 
     /// The latest report extension of each live node.
-    package var aliveSupplements: [(node: NodeID, supplement: NodeSupplement)] {
+    package var aliveSupplements: [(node: NodeID, supplement: ReportExtension)] {
         aliveReports.compactMap { id, _ in
             id == node ? (id, ownSupplement) : sightings[id].map { (id, $0.supplement) }
         }

@@ -30,8 +30,8 @@ package struct AuthProvider: Equatable, Sendable {
         /// Accepts a consumer's API key in this header only.
         case key(header: String)
         /// Accepts JSON Web Tokens as bearer tokens.
-        case token(TokenSettings)
-        case forward(ForwardSettings)
+        case token(JWTSettings)
+        case forward(ForwardAuthSettings)
     }
 
     package var name: String

@@ -1,14 +1,14 @@
 import Posix
 
 /// The values of an auth provider's `type` key.
-private enum ProviderWord: String, CaseIterable {
+private enum AuthProviderType: String, CaseIterable {
     case key
     case jwt
     case forward
 }
 
-extension Field where Value == [AuthProvider] {
-    static var authProviders: Field {
+extension SchemaField where Value == [AuthProvider] {
+    static var authProviders: SchemaField {
         .optional(
             "authProviders", .array(of: .authProvider, count: 0...GatewayConfiguration.Limit.authProviders),
             default: [], "Authentication methods that routes can list in auth, besides the built-in \"key\" and \"basic\"."
@@ -19,7 +19,7 @@ extension Field where Value == [AuthProvider] {
 }
 
 extension Schema where Value == AuthProvider {
-    fileprivate static let authProvider = tagged("type", default: nil as ProviderWord?) { word in
+    fileprivate static let authProvider = tagged("type", default: nil as AuthProviderType?) { word in
         switch word {
         case .key:
             object(
@@ -30,7 +30,7 @@ extension Schema where Value == AuthProvider {
                 ).example("\"X-Token\""),
                 make: { name, _, header in AuthProvider(name: name, .key(header: header)) })
         case .jwt:
-            object(of: FieldGroup(name, type, make: { name, _ in name }), .token) { name, settings in
+            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .token) { name, settings in
                 AuthProvider(name: name, .token(settings))
             }.rule(
                 at: "keys", \.hasKeysForItsAlgorithms, wrong: "no key matches an accepted algorithm",
@@ -39,13 +39,13 @@ extension Schema where Value == AuthProvider {
                 at: "groupSeparators", \.hasClaimForItsSeparators, wrong: "has no effect without groupsClaim",
                 right: "set groupsClaim, or remove it")
         case .forward:
-            object(of: FieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
+            object(of: SchemaFieldGroup(name, type, make: { name, _ in name }), .forward) { name, settings in
                 AuthProvider(name: name, .forward(settings))
             }
         }
     }
 
-    private static var name: Field<String> {
+    private static var name: SchemaField<String> {
         .required(
             "name",
             .name.distinct().rule(
@@ -53,7 +53,7 @@ extension Schema where Value == AuthProvider {
                 wrong: "is built in", right: "use another name"), "Name by which routes refer to the provider in auth.")
     }
 
-    private static var type: Field<ProviderWord> {
+    private static var type: SchemaField<AuthProviderType> {
         .required(
             "type", .choice,
             "\"key\": consumer API keys in a custom header. \"jwt\": JSON Web Tokens, such as those of an OpenID "
@@ -71,7 +71,7 @@ extension AuthProvider {
     /// URL or file are not checked.
     fileprivate var hasKeysForItsAlgorithms: Bool {
         guard case .token(let settings) = kind, case .text(let text) = settings.keys,
-            let keys = try? TokenKeys(reading: Array(text.utf8))
+            let keys = try? VerificationKeySet(reading: Array(text.utf8))
         else { return true }
         return settings.algorithms.contains { algorithm in keys.all.contains { $0.isFor(algorithm) } }
     }

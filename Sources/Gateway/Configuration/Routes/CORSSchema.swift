@@ -14,42 +14,42 @@ extension Schema where Value == CORSPolicy? {
         wrong: "with credentials, any website could act as the user", right: "set origins"
     ).orShort(.boolean) { $0 ? CORSPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
-    private static var origins: Field<[String]> {
+    private static var origins: SchemaField<[String]> {
         .optional(
             "origins", .oneOrMore(.corsOrigin, upTo: 64), default: [anyOrigin],
             "Allowed origins (scheme, host and port). A leading `*.` matches all subdomains; \"*\" matches any origin."
         ).example("[\"https://shop.example.org\", \"https://*.example.com\"]")
     }
 
-    private static var methods: Field<[String]?> {
+    private static var methods: SchemaField<[String]?> {
         .optional(
             "methods", Schema<[String]>.array(of: .method.distinct(), count: 1...32),
             "Allowed methods. Default: any method that the preflight request asks for."
         ).example("[\"GET\", \"POST\"]")
     }
 
-    private static var headers: Field<[String]?> {
+    private static var headers: SchemaField<[String]?> {
         .optional(
             "headers", Schema<[String]>.array(of: .headerName().distinct(), count: 1...64),
             "Allowed request headers. Default: any headers that the preflight request asks for."
         ).example("[\"Content-Type\", \"X-Cart\"]")
     }
 
-    private static var exposed: Field<[String]> {
+    private static var exposed: SchemaField<[String]> {
         .optional(
             "exposed", .array(of: .headerName().distinct(), count: 0...64), default: [],
             "Response headers that scripts can read in addition to the CORS-safelisted ones."
         ).example("[\"X-Total\"]")
     }
 
-    private static var credentials: Field<Bool> {
+    private static var credentials: SchemaField<Bool> {
         .optional(
             "credentials", .boolean, default: false,
             "Allow cookies and other credentials. Needs an explicit list of origins."
         ).example("true")
     }
 
-    private static var maximumAge: Field<Nanoseconds> {
+    private static var maximumAge: SchemaField<Nanoseconds> {
         .optional(
             "maximumAge", .duration(from: .zero, to: .seconds(86_400)), default: CORSPolicy.standardMaximumAge,
             "How long browsers may cache the result of a preflight request."
@@ -76,9 +76,9 @@ extension Schema where Value == String {
     fileprivate static var corsOrigin: Schema {
         let noun =
             "an origin such as \"https://example.org\", \"https://*.example.org\" or \"http://localhost:3000\", or \"*\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             if text == anyOrigin { return text }
-            let fault = TextFault(wrong: "\(quoted(text)) is not an origin", right: "use \(noun)")
+            let fault = SchemaValueError(wrong: "\(quoted(text)) is not an origin", right: "use \(noun)")
             guard let range = text.firstRange(of: "://") else { throw fault }
             let scheme = text[..<range.lowerBound].lowercased()
             var host = text[range.upperBound...].lowercased()
@@ -95,12 +95,12 @@ extension Schema where Value == String {
 
     static var method: Schema {
         let noun = "a method such as \"GET\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard 1...32 ~= text.utf8.count, text.utf8.allSatisfy(ByteSet.token.contains) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a method", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a method", right: "use \(noun)")
             }
             guard text == text.uppercased() else {
-                throw TextFault(wrong: "\(quoted(text)) is not uppercase, and methods are case-sensitive", right: "use \(quoted(text.uppercased()))")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not uppercase, and methods are case-sensitive", right: "use \(quoted(text.uppercased()))")
             }
             return text
         }

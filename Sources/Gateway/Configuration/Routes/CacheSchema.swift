@@ -10,35 +10,35 @@ extension Schema where Value == CachePolicy? {
         }
     ).orShort(.boolean) { $0 ? CachePolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
-    private static var objectBytes: Field<Int> {
+    private static var objectBytes: SchemaField<Int> {
         .optional(
             "objectBytes", .size(1...(1 << 30)), default: CachePolicy.standardObjectBytes,
             "Largest response body to cache."
         ).example("\"10MB\"")
     }
 
-    private static var lifetime: Field<Nanoseconds> {
+    private static var lifetime: SchemaField<Nanoseconds> {
         .optional(
             "lifetime", .duration(from: .zero, to: .seconds(31_536_000)), default: .zero,
             "How long to cache responses that have neither Cache-Control nor Expires. Default: do not cache them."
         ).example("\"10m\"")
     }
 
-    private static var key: Field<CachePolicy.Key> {
+    private static var key: SchemaField<CachePolicy.Key> {
         .optional(
             "key", .cacheKey, default: CachePolicy.Key(),
             "What the cache key includes in addition to scheme, host and path."
         ).example("{ query: false }")
     }
 
-    private static var ignoreCookies: Field<Bool> {
+    private static var ignoreCookies: SchemaField<Bool> {
         .optional(
             "ignoreCookies", .boolean, default: false,
             "Use the cache for requests with cookies, even if the response is not marked as public."
         ).example("true")
     }
 
-    private static var askOtherNodes: Field<Bool> {
+    private static var askOtherNodes: SchemaField<Bool> {
         .optional(
             "askOtherNodes", .boolean, default: true,
             "Refetch an expired response through the node that owns its URL. If false, each node asks the backend."

@@ -6,7 +6,7 @@ extension Schema where Value == CompressionPolicy? {
         }
     ).orShort(.boolean) { $0 ? CompressionPolicy() : nil }.map(write: { _ in "false" }) { $0 }
 
-    private static var encodings: Field<[ContentCoding]> {
+    private static var encodings: SchemaField<[ContentCoding]> {
         .optional(
             "encodings", .array(of: Schema<ContentCoding>.choice.distinct(), count: 1...ContentCoding.allCases.count),
             default: ContentCoding.allCases,
@@ -14,21 +14,21 @@ extension Schema where Value == CompressionPolicy? {
         ).example("[\"br\", \"gzip\"]")
     }
 
-    private static var types: Field<[String]> {
+    private static var types: SchemaField<[String]> {
         .optional(
             "types", .array(of: .mediaType.distinct(), count: 1...64), default: CompressionPolicy.standardTypes,
             "Media types to compress. Each can contain one `*` wildcard."
         ).example("[\"text/*\", \"application/json\"]")
     }
 
-    private static var minimumBytes: Field<Int> {
+    private static var minimumBytes: SchemaField<Int> {
         .optional(
             "minimumBytes", .size(0...(1 << 30)), default: CompressionPolicy.standardMinimumBytes,
             "Smallest body to compress."
         ).example("\"4KB\"")
     }
 
-    private static var levels: Field<CompressionPolicy.Levels> {
+    private static var levels: SchemaField<CompressionPolicy.Levels> {
         .optional(
             "levels", .compressionLevels, default: CompressionPolicy.Levels(),
             "Compression levels. Higher levels compress better but use more CPU time."
@@ -51,13 +51,13 @@ extension Schema where Value == String {
     /// The schema of a media type pattern, which it converts to lowercase.
     fileprivate static var mediaType: Schema {
         let noun = "a media type such as \"text/html\", \"text/*\" or \"application/*+json\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let parts = text.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             let isWhole = parts.count == 2 && parts.allSatisfy { !$0.isEmpty } && text.utf8.count <= 128
             let stars = text.utf8.count { $0 == UInt8(ascii: "*") }
             let isPlain = text.utf8.allSatisfy { $0.isASCIILetterOrDigit || "/*+-._".utf8.contains($0) }
             guard isWhole, stars < 2, isPlain else {
-                throw TextFault(wrong: "\(quoted(text)) is not a media type", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a media type", right: "use \(noun)")
             }
             return text.lowercased()
         }

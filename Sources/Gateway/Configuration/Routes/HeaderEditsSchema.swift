@@ -2,7 +2,7 @@ import Posix
 
 extension Schema where Value == HeaderEdits {
     static let requestHeaders = object(
-        of: changes(isFree: HeaderEdits.isFreeInRequests), FieldGroup(keep, make: { $0 })
+        of: changes(isFree: HeaderEdits.isFreeInRequests), SchemaFieldGroup(keep, make: { $0 })
     ) { changes, keep in
         HeaderEdits(set: changes.set, add: changes.add, remove: changes.remove, keep: keep)
     }.checkingNames
@@ -24,7 +24,7 @@ extension Schema where Value == HeaderEdits {
     private static var maximumBytes: Int { 8192 }
     private static var maximumNames: Int { 64 }
 
-    private static var keep: Field<[String]> {
+    private static var keep: SchemaField<[String]> {
         .optional(
             "keep", .array(of: .headerName(isFree: HeaderEdits.isFreeForIdentity), count: 0...maximumNames),
             default: [],
@@ -32,13 +32,13 @@ extension Schema where Value == HeaderEdits {
         ).since(.third).example("[\"X-Tenant\"]")
     }
 
-    private static func changes(isFree: @escaping @Sendable (String) -> Bool) -> FieldGroup<HeaderEdits> {
+    private static func changes(isFree: @escaping @Sendable (String) -> Bool) -> SchemaFieldGroup<HeaderEdits> {
         let name = Schema<String>.headerName(isFree: isFree)
-        let lines = Schema<[SchemaEntry<RequestText>]>.entries(
+        let lines = Schema<[SchemaEntry<Template>]>.entries(
             of: .headerValue, maximumCount: maximumNames,
-            key: { text throws(TextFault) in try checkHeaderName(text, isFree: isFree) }
+            key: { text throws(SchemaValueError) in try checkHeaderName(text, isFree: isFree) }
         ).map(write: { _ in "{}" }) { $0.map { HeaderLine(name: $0.key, value: $0.value) } }
-        return FieldGroup(
+        return SchemaFieldGroup(
             .optional("set", lines, default: [], "Headers to set, replacing any with the same name.")
                 .example("{ \"X-Env\": \"prod\" }"),
             .optional("add", lines, default: [], "Headers to add, keeping any with the same name.")
@@ -92,7 +92,7 @@ extension HeaderEdits {
 
 extension Schema where Value == String {
     static func headerName(isFree: @escaping @Sendable (String) -> Bool = { _ in true }) -> Schema {
-        text("a header such as \"X-Env\"") { text throws(TextFault) in
+        text("a header such as \"X-Env\"") { text throws(SchemaValueError) in
             try checkHeaderName(text, isFree: isFree)
             return text
         }
@@ -102,13 +102,13 @@ extension Schema where Value == String {
 /// Throws unless `name` is a valid header name that may be used here.
 ///
 /// - Parameter isAllowed: Returns false for headers that the gateway reserves for itself.
-func checkHeaderName(_ name: String, isFree: (String) -> Bool) throws(TextFault) {
+func checkHeaderName(_ name: String, isFree: (String) -> Bool) throws(SchemaValueError) {
     guard 1...128 ~= name.utf8.count, name.utf8.allSatisfy(ByteSet.token.contains) else {
-        throw TextFault(wrong: "\(quoted(name)) is not a header name", right: "use a name such as \"X-Env\"")
+        throw SchemaValueError(wrong: "\(quoted(name)) is not a header name", right: "use a name such as \"X-Env\"")
     }
     guard !isFree(name) else { return }
     let right = name.lowercased() == "host" ? "use host in rewrite" : "remove it"
-    throw TextFault(wrong: "\(quoted(name)) is set by the gateway itself", right: right)
+    throw SchemaValueError(wrong: "\(quoted(name)) is set by the gateway itself", right: right)
 }
 
 extension KnownField {

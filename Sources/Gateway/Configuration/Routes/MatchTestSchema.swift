@@ -1,11 +1,11 @@
-extension Schema where Value == RouteMatch.Test {
+extension Schema where Value == RouteMatch.ValueTest {
     /// The schema of a test on the value of a header or query parameter.
     static let matchTest = {
-        let others = Schema<RouteMatch.Test?>.object(
+        let others = Schema<RouteMatch.ValueTest?>.object(
             .optional("prefix", Schema<String>.matchText, "Prefix that the value must start with.").example("\"de\""),
             .optional("regex", Schema<String>.pattern, "Regular expression that must match the whole value.")
                 .example("\"[0-9]+\""),
-            make: { prefix, regex -> RouteMatch.Test? in
+            make: { prefix, regex -> RouteMatch.ValueTest? in
                 switch (prefix, regex) {
                 case (let prefix?, nil): .prefix(prefix)
                 case (nil, let regex?): .regex(regex)
@@ -36,20 +36,20 @@ extension Schema where Value == String {
 
     fileprivate static var matchText: Schema {
         let noun = "a string of at most 1024 bytes"
-        return text(noun) { text throws(TextFault) in
-            guard text.utf8.count <= 1024 else { throw TextFault(wrong: "the string is too long", right: "use \(noun)") }
+        return text(noun) { text throws(SchemaValueError) in
+            guard text.utf8.count <= 1024 else { throw SchemaValueError(wrong: "the string is too long", right: "use \(noun)") }
             return text
         }
     }
 
     fileprivate static var pattern: Schema {
         let noun = "a regular expression such as \"/users/[0-9]+\""
-        let text = text(noun) { text throws(TextFault) in
-            do throws(PatternFault) {
-                _ = try Pattern(text)
+        let text = text(noun) { text throws(SchemaValueError) in
+            do throws(RegexSyntaxError) {
+                _ = try LinearRegex(text)
                 return text
             } catch {
-                throw TextFault(wrong: "\(quoted(text)) is not a regular expression", right: error.description)
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a regular expression", right: error.description)
             }
         }
         return Schema(text.shape, write: text.write) { node, reader in

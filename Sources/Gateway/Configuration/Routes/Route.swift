@@ -27,7 +27,7 @@ package struct Route: Hashable, Sendable {
     package var everyHost: Bool
     package var action: RouteAction
     /// The route's overrides of its upstreams' timeouts and retries.
-    package var policy: RoutePolicy
+    package var policy: RouteUpstreamOverrides
     package var behavior: RouteBehavior
     /// Whether the route is served even on a listener that redirects all other requests with `redirectTo`.
     package var precedesRedirects = false
@@ -35,7 +35,7 @@ package struct Route: Hashable, Sendable {
     package init(
         name: String? = nil, hosts: [HostPattern] = [.any], paths: [String], pathType: PathType = .prefix,
         match: RouteMatch = .all, listeners: [String] = [], everyHost: Bool = false, action: RouteAction,
-        policy: RoutePolicy = .none, behavior: RouteBehavior = .none
+        policy: RouteUpstreamOverrides = .none, behavior: RouteBehavior = .none
     ) {
         self.name = name
         self.hosts = hosts
@@ -50,7 +50,7 @@ package struct Route: Hashable, Sendable {
     }
 
     /// Sends all requests for a host and a path prefix to an upstream.
-    package init(host: HostPattern = .any, path: String, upstream: String, policy: RoutePolicy = .none) {
+    package init(host: HostPattern = .any, path: String, upstream: String, policy: RouteUpstreamOverrides = .none) {
         self.init(hosts: [host], paths: [path], action: .upstream(upstream), policy: policy)
     }
 

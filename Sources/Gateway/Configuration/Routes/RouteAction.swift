@@ -22,11 +22,11 @@ package struct WeightedUpstream: Hashable, Sendable {
 
 package struct RouteRedirect: Hashable, Sendable {
     /// The redirect target: an absolute URL or a path.
-    package var to: RequestText
+    package var to: Template
     /// The redirect status: 301, 302, 303, 307 or 308.
     package var status: Int
 
-    package init(to: RequestText, status: Int = RouteRedirect.standardStatus) {
+    package init(to: Template, status: Int = RouteRedirect.standardStatus) {
         self.to = to
         self.status = status
     }
@@ -40,11 +40,11 @@ package struct RouteResponse: Hashable, Sendable {
     package var status: Int
     /// The response body. If nil, an error status gets the gateway's built-in error page and any other status gets an
     /// empty body.
-    package var body: RequestText?
+    package var body: Template?
     /// The value of the `Content-Type` header.
     package var type: String
 
-    package init(status: Int = 200, body: RequestText? = nil, type: String = RouteResponse.standardType) {
+    package init(status: Int = 200, body: Template? = nil, type: String = RouteResponse.standardType) {
         self.status = status
         self.body = body
         self.type = type

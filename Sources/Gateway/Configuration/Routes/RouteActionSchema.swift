@@ -3,28 +3,28 @@ import Posix
 /// The schema of a route's action, which exactly one of the keys `upstream`, `split`, `redirect` and `respond`
 /// specifies.
 enum RouteActionSchema {
-    static let upstream = Field<String?>.optional(
+    static let upstream = SchemaField<String?>.optional(
         "upstream", Schema<String>.upstreamName,
         "Name of the upstream that serves the requests, or the address or DNS name and port of a single backend."
     ).example("\"10.0.0.11:3000\"")
 
-    static let split = Field<[WeightedUpstream]?>.optional(
+    static let split = SchemaField<[WeightedUpstream]?>.optional(
         "split", Schema<[WeightedUpstream]>.split,
         "Split clients across several upstreams by weight. Each client stays on one until the weights change."
     ).since(.second).example("[{ upstream: \"stable\", weight: 95 }, { upstream: \"beta\", weight: 5 }]")
 
-    static let redirect = Field<RouteRedirect?>.optional(
+    static let redirect = SchemaField<RouteRedirect?>.optional(
         "redirect", Schema<RouteRedirect>.redirect, "Redirect clients to another URL."
     ).since(.second).example("{ to: \"https://www.example.org{path}{query}\" }")
 
-    static let respond = Field<RouteResponse?>.optional(
+    static let respond = SchemaField<RouteResponse?>.optional(
         "respond", Schema<RouteResponse>.respond, "Respond directly, without a backend."
     ).since(.second).example("{ status: 503, body: \"Back at noon.\" }")
 
     static let group = {
-        let group = FieldGroup(upstream, split, redirect, respond, make: action)
+        let group = SchemaFieldGroup(upstream, split, redirect, respond, make: action)
         let keys = group.fields.map(\.key)
-        return FieldGroup<RouteAction>(group.fields) { members, reader in
+        return SchemaFieldGroup<RouteAction>(group.fields) { members, reader in
             let action = group.read(members, &reader)
             let written = keys.filter { members[$0] != nil }
             guard let key = written.last, written.count == 1 else {
@@ -64,11 +64,11 @@ extension Schema where Value == [WeightedUpstream] {
     ).rule(
         { $0.contains { $0.weight > 0 } }, wrong: "all weights are 0", right: "give one of them a weight above 0")
 
-    private static var upstream: Field<String> {
+    private static var upstream: SchemaField<String> {
         .required("upstream", .upstreamName.distinct(), "Name of the upstream.").example("\"beta\"")
     }
 
-    private static var weight: Field<Int> {
+    private static var weight: SchemaField<Int> {
         .optional(
             "weight", .integer(0...1000), default: 1,
             "Share of clients relative to the other upstreams. `gwnode route weight` changes it."
@@ -97,7 +97,7 @@ extension GatewayConfiguration {
         return names.sorted().compactMap { name in
             guard let place = HostPort(parsing: name) else { return nil }
             if let address = place.numericAddress { return Upstream(name: name, backends: [Backend(address: address)]) }
-            return Upstream(name: name, backends: [], names: [BackendName(host: place.host, port: place.port)])
+            return Upstream(name: name, backends: [], names: [BackendDNSName(host: place.host, port: place.port)])
         }
     }
 }

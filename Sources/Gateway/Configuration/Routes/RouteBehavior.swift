@@ -33,7 +33,7 @@ package struct RouteBehavior: Hashable, Sendable {
     package var cache: CachePolicy?
     /// The ways in which backends might interpret a path. A request is rejected if, interpreted in one of these ways,
     /// it would reach access rules that this route lacks.
-    package var pathReadings: [PathReading]
+    package var pathReadings: [PathInterpretationKind]
 
     package init(
         rewrite: RouteRewrite = .none, requestHeaders: HeaderEdits = .none, responseHeaders: HeaderEdits = .none,
@@ -41,7 +41,7 @@ package struct RouteBehavior: Hashable, Sendable {
         errors: [ErrorPage] = [], bodyBytes: UInt64? = nil, accessLog: Bool = true, mirror: RouteMirror? = nil,
         rateLimits: [String] = [], auth: [AuthMethod] = [], consumers: [String] = [],
         compression: CompressionPolicy? = nil, cache: CachePolicy? = nil,
-        pathReadings: [PathReading] = PathReading.allCases
+        pathReadings: [PathInterpretationKind] = PathInterpretationKind.allCases
     ) {
         self.rewrite = rewrite
         self.requestHeaders = requestHeaders
@@ -104,9 +104,9 @@ package struct HeaderEdits: Hashable, Sendable {
 
 package struct HeaderLine: Hashable, Sendable {
     package var name: String
-    package var value: RequestText
+    package var value: Template
 
-    package init(name: String, value: RequestText) {
+    package init(name: String, value: Template) {
         self.name = name
         self.value = value
     }
@@ -116,14 +116,14 @@ package struct HeaderLine: Hashable, Sendable {
 package struct ErrorPage: Hashable, Sendable {
     /// The statuses that the error page covers, within 400…599.
     package var statuses: ClosedRange<Int>
-    package var body: RequestText
+    package var body: Template
     /// The value of the `Content-Type` header.
     package var type: String
     /// Whether the page also replaces error responses from backends, not only the gateway's local error responses.
     package var ofBackends: Bool
 
     package init(
-        statuses: ClosedRange<Int>, body: RequestText, type: String = RouteResponse.standardType,
+        statuses: ClosedRange<Int>, body: Template, type: String = RouteResponse.standardType,
         ofBackends: Bool = false
     ) {
         self.statuses = statuses

@@ -10,7 +10,7 @@ extension Schema where Value == [Route] {
                     "use at most \(GatewayConfiguration.Limit.places)")
                 return nil
             }
-            let ties = RouteTie.find(in: routes)
+            let ties = RouteConflict.find(in: routes)
             for tie in ties {
                 let line = reader.line(at: elements[tie.first].offset)
                 reader.inside(index: tie.second) {

@@ -45,8 +45,8 @@ extension RouteMatch {
     }
 }
 
-extension RouteMatch.Test {
-    fileprivate func excludes(_ other: RouteMatch.Test) -> Bool {
+extension RouteMatch.ValueTest {
+    fileprivate func excludes(_ other: RouteMatch.ValueTest) -> Bool {
         switch (self, other) {
         case (.absent, .absent): false
         case (.absent, _), (_, .absent): true
@@ -54,7 +54,7 @@ extension RouteMatch.Test {
         case (.equal(let one), .equal(let other)): one != other
         case (.equal(let text), .prefix(let start)), (.prefix(let start), .equal(let text)): !text.hasPrefix(start)
         case (.equal(let text), .regex(let source)), (.regex(let source), .equal(let text)):
-            !((try? Pattern(source))?.matches(text) ?? true)
+            !((try? LinearRegex(source))?.matches(text) ?? true)
         case (.prefix(let one), .prefix(let other)): !one.hasPrefix(other) && !other.hasPrefix(one)
         case (.regex, .regex), (.regex, .prefix), (.prefix, .regex): false
         }

@@ -3,16 +3,16 @@ package struct RouteMatch: Hashable, Sendable {
     package struct Condition: Hashable, Sendable {
         /// The name of a header (case-insensitive) or of a query parameter.
         package var name: String
-        package var test: Test
+        package var test: ValueTest
 
-        package init(name: String, test: Test) {
+        package init(name: String, test: ValueTest) {
             self.name = name
             self.test = test
         }
     }
 
     /// A test on the value of a header or query parameter. If the name occurs several times, the first value is tested.
-    package enum Test: Hashable, Sendable {
+    package enum ValueTest: Hashable, Sendable {
         case equal(String)
         case present
         case absent
@@ -48,7 +48,7 @@ extension RouteMatch: CustomStringConvertible {
     }
 }
 
-extension RouteMatch.Test: CustomStringConvertible {
+extension RouteMatch.ValueTest: CustomStringConvertible {
     package var description: String {
         switch self {
         case .equal(let text): "=\(text)"

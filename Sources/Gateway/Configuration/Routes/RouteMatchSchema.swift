@@ -20,24 +20,24 @@ extension Schema where Value == RouteMatch {
         })
 
     private static func conditions(
-        key: @escaping @Sendable (String) throws(TextFault) -> Void
+        key: @escaping @Sendable (String) throws(SchemaValueError) -> Void
     ) -> Schema<[RouteMatch.Condition]> {
-        Schema<[SchemaEntry<RouteMatch.Test>]>.entries(of: .matchTest, maximumCount: 16, key: key)
+        Schema<[SchemaEntry<RouteMatch.ValueTest>]>.entries(of: .matchTest, maximumCount: 16, key: key)
             .map(write: { _ in "{}" }) { entries in
                 entries.map { RouteMatch.Condition(name: $0.key, test: $0.value) }.sorted { $0.name < $1.name }
             }
     }
 
-    private static func headerName(_ name: String) throws(TextFault) {
+    private static func headerName(_ name: String) throws(SchemaValueError) {
         if name.lowercased() == "host" {
-            throw TextFault(wrong: "\(quoted(name)) cannot be matched as a header", right: "use the route's host key")
+            throw SchemaValueError(wrong: "\(quoted(name)) cannot be matched as a header", right: "use the route's host key")
         }
         try checkHeaderName(name, isFree: { _ in true })
     }
 
-    private static func parameterName(_ name: String) throws(TextFault) {
+    private static func parameterName(_ name: String) throws(SchemaValueError) {
         guard 1...128 ~= name.utf8.count else {
-            throw TextFault(wrong: "\(quoted(name)) is not a parameter name", right: "use a name of 1 to 128 bytes")
+            throw SchemaValueError(wrong: "\(quoted(name)) is not a parameter name", right: "use a name of 1 to 128 bytes")
         }
     }
 }

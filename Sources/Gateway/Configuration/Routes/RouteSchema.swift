@@ -4,7 +4,7 @@ extension Schema where Value == Route {
     /// The schema of an element of `routes`, read after policies and defaults have been merged into it.
     static let route = object(
         of: places, RouteActionSchema.group, policies, RouteSettings.group
-    ) { (places: Places, action: RouteAction, _: [String], settings: RouteSettings) in
+    ) { (places: RouteSelector, action: RouteAction, _: [String], settings: RouteSettings) in
         Route(
             name: places.name, hosts: places.hosts, paths: places.paths, pathType: places.pathType, match: places.match,
             listeners: places.listeners, everyHost: places.everyHost, action: action, policy: settings.policy,
@@ -17,7 +17,7 @@ extension Schema where Value == Route {
         wrong: "the route does not authenticate clients", right: "add auth: [\"key\"]")
 
     /// A route's name and the keys that select which requests it matches.
-    private struct Places: Sendable {
+    private struct RouteSelector: Sendable {
         var name: String?
         var hosts: [HostPattern]
         var paths: [String]
@@ -29,8 +29,8 @@ extension Schema where Value == Route {
 
     /// The route's `policies` key. It is only validated here, because `RouteInheritance` has already merged the
     /// settings into the route.
-    private static let policies = FieldGroup(
-        Field<[String]>.optional(
+    private static let policies = SchemaFieldGroup(
+        SchemaField<[String]>.optional(
             "policies",
             .array(
                 of: .name.distinct().reference(to: "policies[].name", "policy"),
@@ -39,21 +39,21 @@ extension Schema where Value == Route {
             "Names of policies whose settings apply to this route. The route's own settings take precedence."
         ).since(.second).example("[\"api\"]"), make: { $0 })
 
-    private static let places = FieldGroup(
+    private static let places = SchemaFieldGroup(
         name, host, path, pathType, match, listeners, everyHost,
         make: { name, hosts, paths, type, match, listeners, everyHost in
             let paths = type == .exact ? paths : paths.map(withoutSlash)
-            return Places(
+            return RouteSelector(
                 name: name, hosts: hosts, paths: paths, pathType: type, match: match, listeners: listeners,
                 everyHost: everyHost)
         })
 
-    private static var name: Field<String?> {
+    private static var name: SchemaField<String?> {
         .optional("name", Schema<String>.name.distinct(), "Name of the route, used in metrics, messages and commands.")
             .since(.second).example("\"orders\"")
     }
 
-    private static var host: Field<[HostPattern]> {
+    private static var host: SchemaField<[HostPattern]> {
         .optional(
             "host", .oneOrMore(.hostPattern, upTo: 100), default: [.any],
             "Host names to match. \"*.example.org\" matches all subdomains, and \"*\" matches any host. A route "
@@ -61,26 +61,26 @@ extension Schema where Value == Route {
         ).example("[\"example.org\", \"*.example.org\"]")
     }
 
-    private static var path: Field<[String]> {
+    private static var path: SchemaField<[String]> {
         .required(
             "path", .oneOrMore(.routePath, upTo: 100),
             "Path prefixes to match, in whole segments: \"/api\" matches \"/api/users\" but not \"/apis\"."
         ).example("[\"/api\", \"/v1\"]")
     }
 
-    private static var pathType: Field<Route.PathType> {
+    private static var pathType: SchemaField<Route.PathType> {
         .optional(
             "pathType", .choice, default: Route.PathType.prefix,
             "How path is matched. \"exact\" matches only the path itself and takes precedence over \"prefix\"."
         ).since(.second).example("\"exact\"")
     }
 
-    private static var match: Field<RouteMatch> {
+    private static var match: SchemaField<RouteMatch> {
         .optional("match", .routeMatch, default: .all, "Additional conditions on the method, headers, query and path.")
             .since(.second).example("{ methods: [\"POST\"], headers: { \"X-Beta\": \"1\" } }")
     }
 
-    private static var listeners: Field<[String]> {
+    private static var listeners: SchemaField<[String]> {
         .optional(
             "listeners",
             .array(
@@ -90,7 +90,7 @@ extension Schema where Value == Route {
         ).since(.second).example("[\"internal\"]")
     }
 
-    private static var everyHost: Field<Bool> {
+    private static var everyHost: SchemaField<Bool> {
         .optional(
             "everyHost", .boolean, default: false,
             "Let a route without host compete with each host's own routes, so that the longer path wins."

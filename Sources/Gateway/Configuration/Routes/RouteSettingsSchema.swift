@@ -3,17 +3,17 @@ import Posix
 /// The route settings that policies and `routeDefaults` can also supply: everything except request matching and the
 /// action.
 struct RouteSettings: Sendable {
-    var policy: RoutePolicy
+    var policy: RouteUpstreamOverrides
     var behavior: RouteBehavior
 
-    static let group = FieldGroup(
+    static let group = SchemaFieldGroup(
         timeouts, retries, retryPolicy, rewrite, requestHeaders, responseHeaders, securityHeaders, allow, deny, cors,
         errors, limits, accessLog, mirror, rateLimits, auth, consumers, compression, cache, pathReadings,
         make: {
             timeouts, retries, retry, rewrite, request, response, security, allow, deny, cors, errors, bodyBytes, log,
             mirror, rateLimits, auth, consumers, compression, cache, pathReadings in
             RouteSettings(
-                policy: RoutePolicy(timeouts: timeouts, retries: retries, retry: retry),
+                policy: RouteUpstreamOverrides(timeouts: timeouts, retries: retries, retry: retry),
                 behavior: RouteBehavior(
                     rewrite: rewrite, requestHeaders: request, responseHeaders: response, securityHeaders: security,
                     allow: allow, deny: deny, cors: cors, errors: errors, bodyBytes: bodyBytes, accessLog: log,
@@ -27,7 +27,7 @@ struct RouteSettings: Sendable {
     ]
 
     static let policySchema = Schema.object(
-        of: FieldGroup(name, make: { $0 }), group
+        of: SchemaFieldGroup(name, make: { $0 }), group
     ) { (name: String, _: RouteSettings) in name }
 
     static let defaultsSchema = Schema.object(of: group)
@@ -40,65 +40,65 @@ struct RouteSettings: Sendable {
 
     static let none = RouteSettings(policy: .none, behavior: .none)
 
-    private static var name: Field<String> {
+    private static var name: SchemaField<String> {
         .required("name", .name.distinct(), "Name of the policy.").example("\"api\"")
     }
 }
 
 extension RouteSettings {
-    private static var timeouts: Field<RoutePolicy.Timeouts> {
+    private static var timeouts: SchemaField<RouteUpstreamOverrides.Timeouts> {
         .optional(
-            "timeouts", .routeTimeouts, default: RoutePolicy.Timeouts(),
+            "timeouts", .routeTimeouts, default: RouteUpstreamOverrides.Timeouts(),
             "Timeouts for this route. They override those of the upstream."
         ).example("{ response: \"5s\" }")
     }
 
-    private static var retries: Field<Int?> {
+    private static var retries: SchemaField<Int?> {
         .optional(
             "retries", Schema<Int>.integer(0...10), "Maximum number of retries for this route. Default: the upstream's value."
         ).example("0")
     }
 
-    private static var retryPolicy: Field<RoutePolicy.Retries> {
+    private static var retryPolicy: SchemaField<RouteUpstreamOverrides.Retries> {
         .optional(
-            "retryPolicy", .routeRetryPolicy, default: RoutePolicy.Retries(),
+            "retryPolicy", .routeRetryPolicy, default: RouteUpstreamOverrides.Retries(),
             "Retry policy for this route. Overrides the upstream's, except for its retry budget."
         ).example("{ statuses: [503] }")
     }
 
-    private static var rewrite: Field<RouteRewrite> {
+    private static var rewrite: SchemaField<RouteRewrite> {
         .optional(
             "rewrite", .rewrite, default: .none, "Change the path or host that the backends receive."
         ).since(.second).example("\"/\"")
     }
 
-    private static var requestHeaders: Field<HeaderEdits> {
+    private static var requestHeaders: SchemaField<HeaderEdits> {
         .optional(
             "requestHeaders", .requestHeaders, default: .none, "Set, add or remove request headers."
         ).since(.second).example("{ set: { \"X-Env\": \"prod\" }, remove: [\"X-Debug\"] }")
     }
 
-    private static var responseHeaders: Field<HeaderEdits> {
+    private static var responseHeaders: SchemaField<HeaderEdits> {
         .optional(
             "responseHeaders", .responseHeaders, default: .none, "Set, add or remove response headers."
         ).since(.second).example("{ set: { \"Cache-Control\": \"no-store\" }, remove: [\"Server\"] }")
     }
 
-    private static var securityHeaders: Field<Bool> {
+    private static var securityHeaders: SchemaField<Bool> {
         .optional(
             "securityHeaders", .boolean, default: false,
             "Add X-Content-Type-Options, X-Frame-Options and Referrer-Policy, unless the backend sends them."
         ).since(.second).example("true")
     }
 
-    private static var allow: Field<[IPNetwork]> {
+    private static var allow: SchemaField<[IPNetwork]> {
         .optional(
             "allow", .networks, default: [],
             "Client networks to allow. Other clients get 403. Default: all clients that deny does not match."
         ).since(.second).example("[\"10.0.0.0/8\"]")
     }
 
-    private static var deny: Field<[IPNetwork]> {
+    private static var deny: SchemaField<[IPNetwork]> {
         .optional(
             "deny", .networks, default: [],
             "Client networks to reject with 403. If allow and deny both match, the more specific network wins."
@@ -106,31 +106,31 @@ extension RouteSettings {
         .since(.second).example("[\"10.6.0.0/16\"]")
     }
 
-    private static var cors: Field<CORSPolicy?> {
+    private static var cors: SchemaField<CORSPolicy?> {
         .optional(
             "cors", .cors, default: nil,
             "CORS policy. true: allow all origins, without credentials. false: leave CORS to the backends."
         ).since(.second).example("{ origins: [\"https://shop.example.org\"] }")
     }
 
-    private static var errors: Field<[ErrorPage]> {
+    private static var errors: SchemaField<[ErrorPage]> {
         .optional(
             "errors", .errorPages, default: [],
             "Custom error pages, keyed by status code or range. If several match, the narrowest range wins."
         ).since(.second).example("{ \"500-599\": { body: \"<h1>Back soon</h1>\", type: \"text/html\" } }")
     }
 
-    private static var limits: Field<UInt64?> {
+    private static var limits: SchemaField<UInt64?> {
         .optional("limits", .routeLimits, default: nil, "Request limits for this route.")
             .since(.second).example("{ bodyBytes: \"64MB\" }")
     }
 
-    private static var accessLog: Field<Bool> {
+    private static var accessLog: SchemaField<Bool> {
         .optional("accessLog", .boolean, default: true, "Write this route's requests to the access log.")
             .since(.second).example("false")
     }
 
-    private static var auth: Field<[AuthMethod]> {
+    private static var auth: SchemaField<[AuthMethod]> {
         .optional(
             "auth", .array(of: .authMethod.distinct(), count: 0...AccessRules.maximumMethods), default: [],
             "Accepted authentication methods: \"key\" (API key), \"basic\" (name and password) or the name of an "
@@ -138,48 +138,48 @@ extension RouteSettings {
         ).since(.second).example("[\"key\"]")
     }
 
-    private static var consumers: Field<[String]> {
+    private static var consumers: SchemaField<[String]> {
         .optional(
             "consumers", .array(of: .allowedConsumer.distinct(), count: 0...100), default: [],
             "Consumers and groups that may use this route. Others get 403. Default: all consumers."
         ).since(.second).example("[\"mobile\", \"group:partners\"]")
     }
 
-    private static var pathReadings: Field<[PathReading]> {
+    private static var pathReadings: SchemaField<[PathInterpretationKind]> {
         .optional(
             "pathReadings",
-            .array(of: Schema<PathReading>.choice.distinct { $0.rawValue }, count: 0...PathReading.allCases.count),
-            default: PathReading.allCases,
+            .array(of: Schema<PathInterpretationKind>.choice.distinct { $0.rawValue }, count: 0...PathInterpretationKind.allCases.count),
+            default: PathInterpretationKind.allCases,
             "How backends might interpret a path: %2F and %5C as slashes, or ignoring ;parameters, letter case "
                 + "or a final %0A. A request gets 400 if, interpreted that way, it would reach access rules that " + "this route lacks. [] disables the check."
         ).since(.third).example("[\"slashes\", \"parameters\"]")
     }
 
-    private static var compression: Field<CompressionPolicy?> {
+    private static var compression: SchemaField<CompressionPolicy?> {
         .optional(
             "compression", .compression, default: nil,
             "Compress responses for clients that accept it. true: text, JSON and similar types of 1 KiB or more."
         ).since(.second).example("true")
     }
 
-    private static var cache: Field<CachePolicy?> {
+    private static var cache: SchemaField<CachePolicy?> {
         .optional(
             "cache", .cache, default: nil,
             "Cache responses that allow it. true: bodies of up to 1 MiB, for as long as Cache-Control permits."
         ).since(.second).example("true")
     }
 
-    private static var rateLimits: Field<[String]> {
+    private static var rateLimits: SchemaField<[String]> {
         .optional(
             "rateLimits",
             .array(
                 of: .name.distinct().reference(to: "rateLimits[].name", "rate limit"),
-                count: 0...LimitRules.maximumCount),
+                count: 0...RateLimitRules.maximumCount),
             default: [], "Names of the rate limits to apply. Requests that exceed any of them get 429."
         ).since(.second).example("[\"per-client\"]")
     }
 
-    private static var mirror: Field<RouteMirror?> {
+    private static var mirror: SchemaField<RouteMirror?> {
         .optional(
             "mirror", Schema<RouteMirror>.mirror,
             "Copy requests to another upstream. Its responses are discarded."

@@ -13,7 +13,7 @@ package struct RouteWeightEdit: Equatable, Sendable {
 
     package static let weights = 0...1000
 
-    package enum Refusal: Error, Equatable, Sendable {
+    package enum EditError: Error, Equatable, Sendable {
         /// No route with a traffic split has this name.
         case unknownRoute(String, known: [String])
         case ambiguousRoute(String, known: [String])
@@ -23,7 +23,7 @@ package struct RouteWeightEdit: Equatable, Sendable {
 
     /// Returns the edited source text, or nil if the text already has this weight. The caller must validate the result
     /// as a gateway file.
-    package func applied(to source: String) throws(Refusal) -> String? {
+    package func applied(to source: String) throws(EditError) -> String? {
         let bytes = Array(source.utf8)
         guard let root = try? JSON5Parser.parse(bytes), let routes = root["routes"]?.elements else { throw .unreadable }
         let splits = routes.compactMap { route in

@@ -33,7 +33,7 @@ private struct ReferenceWriter {
     private struct Section: Equatable {
         /// The key path of the object, such as `upstreams[].health`. It is empty for the top level of the file.
         var path: String
-        var fields: [FieldShape]
+        var fields: [SchemaFieldShape]
     }
 
     private(set) var text = ""
@@ -77,7 +77,7 @@ private struct ReferenceWriter {
     }
 
     /// Groups the tag values whose alternatives have the same keys, and sorts the groups by their first tag value.
-    private func grouped(_ alternatives: [String: [FieldShape]]) -> [(fields: [FieldShape], words: [String])] {
+    private func grouped(_ alternatives: [String: [SchemaFieldShape]]) -> [(fields: [SchemaFieldShape], words: [String])] {
         Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
             .map { (fields: $0.key, words: $0.value) }
             .sorted { ($0.words.first ?? "") < ($1.words.first ?? "") }
@@ -94,7 +94,7 @@ private struct ReferenceWriter {
         text += "\n"
     }
 
-    private func row(_ field: FieldShape, withExample hasExample: Bool) -> String {
+    private func row(_ field: SchemaFieldShape, withExample hasExample: Bool) -> String {
         let standard = field.isRequired ? "required" : field.defaultText.map { "`\($0)`" } ?? ""
         let example = hasExample ? [field.example.map { "`\(field.key): \($0)`" } ?? ""] : []
         let cells = ["`\(field.key)`", kind(of: field.shape), standard, field.documentation] + example

@@ -37,7 +37,7 @@ package enum JSONSchema {
         }
     }
 
-    private static func describe(_ fields: [FieldShape]) -> JSONValue {
+    private static func describe(_ fields: [SchemaFieldShape]) -> JSONValue {
         [
             "type": "object", "additionalProperties": false,
             "properties": .object(Dictionary(uniqueKeysWithValues: fields.map { ($0.key, describe($0)) })),
@@ -45,7 +45,7 @@ package enum JSONSchema {
         ]
     }
 
-    private static func describe(_ field: FieldShape) -> JSONValue {
+    private static func describe(_ field: SchemaFieldShape) -> JSONValue {
         var members: [String: JSONValue] = ["description": .string(field.documentation)]
         if let value = field.defaultText.flatMap(value) { members["default"] = value }
         return describe(field.shape).with(members)
@@ -53,7 +53,7 @@ package enum JSONSchema {
 
     /// Returns one JSON Schema for each group of tag values with the same keys. The tag key is optional in the group
     /// that contains its default.
-    private static func describe(_ alternatives: [String: [FieldShape]], by key: String) -> [JSONValue] {
+    private static func describe(_ alternatives: [String: [SchemaFieldShape]], by key: String) -> [JSONValue] {
         let groups = Dictionary(grouping: alternatives.keys.sorted()) { alternatives[$0] ?? [] }
         return groups.sorted { $0.value[0] < $1.value[0] }.map { fields, words in
             let own = fields.map { field in

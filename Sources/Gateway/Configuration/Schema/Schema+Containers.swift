@@ -43,7 +43,7 @@ extension Schema {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func entries<Element: Sendable>(
         of element: Schema<Element>, maximumCount: Int,
-        key check: @escaping @Sendable (String) throws(TextFault) -> Void = { _ in }
+        key check: @escaping @Sendable (String) throws(SchemaValueError) -> Void = { _ in }
     ) -> Schema where Value == [SchemaEntry<Element>] {
         Schema(.dictionary(of: element.shape), write: { _ in "{}" }) { node, reader in
             guard case .object(let members) = node.content, members.count <= maximumCount else {
@@ -53,7 +53,7 @@ extension Schema {
             guard reader.distinctMembers(members).count == members.count else { return nil }
             let entries = members.compactMap { member in
                 reader.inside(key: member.key) { reader -> SchemaEntry<Element>? in
-                    do throws(TextFault) {
+                    do throws(SchemaValueError) {
                         try check(member.key)
                     } catch {
                         reader.report(at: member.keyOffset, error.wrong, error.right)
@@ -69,8 +69,8 @@ extension Schema {
     /// Returns a schema that also accepts a shorthand, which `convert` turns into a value. Using the shorthand requires
     /// the feature level.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    func orShort<Short: Sendable>(
-        _ short: Schema<Short>, since level: FeatureLevel = .second, _ convert: @escaping @Sendable (Short) -> Value
+    func orShort<Shorthand: Sendable>(
+        _ short: Schema<Shorthand>, since level: FeatureLevel = .second, _ convert: @escaping @Sendable (Shorthand) -> Value
     ) -> Schema {
         Schema(.short(short.shape, whole: shape), write: write) { node, reader in
             if shape.takes(node.content) { return read(node, &reader) }
@@ -111,7 +111,7 @@ extension Schema {
     /// alternative includes `key` among its fields. If the tag is invalid, the alternative that recognizes the most
     /// keys reports the problems.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    static func tagged<Tag: WordChoice>(
+    static func tagged<Tag: KeywordEnum>(
         _ key: String, default fallback: Tag?, write: @escaping @Sendable (Value) -> String = { _ in "{}" },
         _ alternative: (Tag) -> Schema
     ) -> Schema {
@@ -130,13 +130,13 @@ extension Schema {
         }
     }
 
-    private static func tag<Tag: WordChoice>(of node: JSON5Value, _ key: String, default fallback: Tag?) -> Tag? {
+    private static func tag<Tag: KeywordEnum>(of node: JSON5Value, _ key: String, default fallback: Tag?) -> Tag? {
         guard let written = node.member(key) else { return fallback }
         guard case .string(let word) = written.value.content else { return nil }
         return Tag(rawValue: word)
     }
 
-    private var fields: [FieldShape] {
+    private var fields: [SchemaFieldShape] {
         switch shape {
         case .object(let fields): fields
         case .scalar, .array, .dictionary, .tagged, .short: []

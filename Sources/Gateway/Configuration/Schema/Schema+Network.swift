@@ -3,9 +3,9 @@ import Posix
 extension Schema where Value == IPAddress {
     static var ipAddress: Schema {
         let noun = "an address such as \"192.0.2.10\" or \"2001:db8::10\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard let address = IPAddress(text) else {
-                throw TextFault(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
             }
             return address
         }
@@ -16,14 +16,14 @@ extension Schema where Value == SocketAddress {
     /// The schema of an IP address with a non-zero port.
     static var socketAddress: Schema {
         let noun = "an address and port such as \"192.0.2.10:8080\" or \"[2001:db8::10]:8080\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             if let address = SocketAddress(text), address.port > 0 { return address }
             if let named = HostPort(parsing: text), named.numericAddress == nil {
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(named.host)) is a name, not an IP address",
                     right: "use \(noun)")
             }
-            throw TextFault(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
+            throw SchemaValueError(wrong: "\(quoted(text)) is not an address and port", right: "use \(noun)")
         }
     }
 }
@@ -32,10 +32,10 @@ extension Schema where Value == SocketAddress {
     /// The schema of a name server's IP address, with an optional port that defaults to 53.
     static var nameServer: Schema {
         let noun = "an address such as \"192.0.2.53\" or \"127.0.0.1:5353\""
-        return text(noun) { text throws(TextFault) in
-            if let ip = IPAddress(text) { return SocketAddress(ip: ip, port: NameServers.port) }
+        return text(noun) { text throws(SchemaValueError) in
+            if let ip = IPAddress(text) { return SocketAddress(ip: ip, port: ResolvConf.port) }
             if let address = SocketAddress(text), address.port > 0 { return address }
-            throw TextFault(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
+            throw SchemaValueError(wrong: "\(quoted(text)) is not an IP address", right: "use \(noun)")
         }
     }
 }
@@ -43,9 +43,9 @@ extension Schema where Value == SocketAddress {
 extension Schema where Value == HostPort {
     static var hostPort: Schema {
         let noun = "a host and port such as \"gw1.example.org:8101\" or \"192.0.2.11:8101\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard let endpoint = HostPort(parsing: text) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a host and port", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a host and port", right: "use \(noun)")
             }
             return endpoint
         }
@@ -55,13 +55,13 @@ extension Schema where Value == HostPort {
 extension Schema where Value == HostPattern {
     static var hostPattern: Schema {
         let noun = "a host name such as \"example.org\" or \"*.example.org\", without a port, or \"*\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             if text == "*" { return .any }
             let lower = text.lowercased()
             if lower.hasPrefix("*."), isHostName(lower.dropFirst(2)) { return .wildcard(String(lower.dropFirst(2))) }
             if isHostName(lower[...]) { return .exact(lower) }
             if let address = IPAddress(lower) { return .exact(address.isIPv4 ? "\(address)" : "[\(address)]") }
-            throw TextFault(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
+            throw SchemaValueError(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
         }
     }
 }
@@ -84,20 +84,20 @@ extension Schema where Value == String {
     /// The schema of a route's path, which must be in the normalized form that requests are matched in.
     static var routePath: Schema {
         let noun = "a path such as \"/\" or \"/api\""
-        let path = text(noun) { text throws(TextFault) in
+        let path = text(noun) { text throws(SchemaValueError) in
             guard text.utf8.first == UInt8(ascii: "/"), text.utf8.count <= 1024 else {
-                throw TextFault(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
             }
             if text == "/" { return text }
             let segments = text.dropFirst().split(separator: "/", omittingEmptySubsequences: false)
             // A trailing slash is allowed, so the last segment may be empty.
             if segments.dropLast().contains("") || segments.contains(where: { $0 == "." || $0 == ".." }) {
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(text)) has an empty segment, `.` or `..`",
                     right: "write the path in its normalized form")
             }
             guard segments.allSatisfy(isNormalSegment) else {
-                throw TextFault(
+                throw SchemaValueError(
                     wrong: "\(quoted(text)) has a character that cannot occur in a normalized path",
                     right: "encode anything but letters, digits and -._~!$&'()*+,;=:@ as %XX in uppercase")
             }
@@ -114,11 +114,11 @@ extension Schema where Value == String {
     /// The schema of the path and optional query of a request that gwnode itself sends.
     static var requestTarget: Schema {
         let noun = "a path such as \"/health\" of at most 1024 visible ASCII characters"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             let bytes = text.utf8
             guard bytes.first == UInt8(ascii: "/"), bytes.count <= 1024,
                 bytes.allSatisfy({ 0x21...0x7e ~= $0 && $0 != UInt8(ascii: "#") })
-            else { throw TextFault(wrong: "\(quoted(text)) is not a path", right: "use \(noun)") }
+            else { throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)") }
             return text
         }
     }
@@ -126,9 +126,9 @@ extension Schema where Value == String {
     /// The schema of a server's host name without a port, which it converts to lowercase.
     static var serverName: Schema {
         let noun = "a host name such as \"api.example.org\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard isHostName(text[...]) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a host name", right: "use \(noun)")
             }
             return text.lowercased()
         }
@@ -137,9 +137,9 @@ extension Schema where Value == String {
     /// The schema of a `Host` header value: a host with an optional port.
     static var hostField: Schema {
         let noun = "a host such as \"example.org\" or \"example.org:8080\""
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard isHostAndPort(text) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a host", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a host", right: "use \(noun)")
             }
             return text
         }
@@ -183,9 +183,9 @@ extension Schema where Value == ClosedRange<Int> {
     /// The schema of one HTTP status code or a range of them.
     static var statuses: Schema {
         let noun = "a status such as \"200\" or a range such as \"200-399\", within 100 to 599"
-        return text(noun, write: { "\"\($0.lowerBound)-\($0.upperBound)\"" }) { text throws(TextFault) in
+        return text(noun, write: { "\"\($0.lowerBound)-\($0.upperBound)\"" }) { text throws(SchemaValueError) in
             if let range = ClosedRange(statuses: text) { return range }
-            throw TextFault(wrong: "\(quoted(text)) is not a status or range", right: "use \(noun)")
+            throw SchemaValueError(wrong: "\(quoted(text)) is not a status or range", right: "use \(noun)")
         }
     }
 }

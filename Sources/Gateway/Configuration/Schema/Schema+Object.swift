@@ -1,11 +1,11 @@
 /// A group of related configuration keys that are read into one value and can be embedded in any object schema.
-struct FieldGroup<Value: Sendable>: Sendable {
-    let fields: [FieldShape]
+struct SchemaFieldGroup<Value: Sendable>: Sendable {
+    let fields: [SchemaFieldShape]
     /// Reads the group's value from an object's members, which are indexed by key.
     let read: @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
 
     init(
-        _ fields: [FieldShape], read: @escaping @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
+        _ fields: [SchemaFieldShape], read: @escaping @Sendable ([String: JSON5Value], inout SchemaReader) -> Value?
     ) {
         self.fields = fields
         self.read = read
@@ -13,9 +13,9 @@ struct FieldGroup<Value: Sendable>: Sendable {
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     init<each Part: Sendable>(
-        _ typed: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
+        _ typed: repeat SchemaField<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) {
-        var fields: [AnyField] = []
+        var fields: [AnySchemaField] = []
         repeat fields.append((each typed).erased)
         self.init(fields.map(\.shape)) { [fields] members, reader in
             guard var values = reader.values(of: fields, among: members)?.makeIterator() else { return nil }
@@ -29,19 +29,19 @@ extension Schema {
     /// Returns the schema of an object with exactly these keys.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
-        _ fields: repeat Field<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
+        _ fields: repeat SchemaField<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {
-        object(of: FieldGroup(repeat each fields, make: make))
+        object(of: SchemaFieldGroup(repeat each fields, make: make))
     }
 
     /// Returns the schema of an object with exactly the keys of these groups.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func object<each Part: Sendable>(
-        of groups: repeat FieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
+        of groups: repeat SchemaFieldGroup<each Part>, make: @escaping @Sendable (repeat each Part) -> Value
     ) -> Schema {
-        var fields: [FieldShape] = []
+        var fields: [SchemaFieldShape] = []
         repeat fields += (each groups).fields
-        let all = FieldGroup<Value>(fields) { members, reader in
+        let all = SchemaFieldGroup<Value>(fields) { members, reader in
             let parts = (repeat (each groups).read(members, &reader))
             for part in repeat each parts {
                 if part == nil { return nil }
@@ -53,7 +53,7 @@ extension Schema {
 
     /// Returns the schema of an object with exactly the keys of this group.
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
-    static func object(of group: FieldGroup<Value>) -> Schema {
+    static func object(of group: SchemaFieldGroup<Value>) -> Schema {
         let known = group.fields.map(\.key)
         let required = group.fields.filter(\.isRequired)
         return Schema(.object(group.fields), write: { _ in "{}" }) { node, reader in
@@ -66,7 +66,7 @@ extension Schema {
 extension SchemaReader {
     /// Returns the object's members by key, and reports every unknown, missing or duplicate key.
     fileprivate mutating func members(
-        of node: JSON5Value, known: [String], required: [FieldShape]
+        of node: JSON5Value, known: [String], required: [SchemaFieldShape]
     ) -> [String: JSON5Value]? {
         guard case .object(let members) = node.content else {
             report(at: node.offset, "found \(node.kind)", "use an object with \(known.joined(separator: ", "))")
@@ -77,7 +77,7 @@ extension SchemaReader {
             inside(key: member.key) { reader in
                 reader.report(
                     at: member.keyOffset, "unknown key",
-                    ForeignKeys.advice(for: member.key, among: known)
+                    OtherGatewayKeyHints.advice(for: member.key, among: known)
                         ?? SchemaReader.advice(for: member.key, among: known, else: "remove it"))
             }
         }
@@ -101,7 +101,7 @@ extension SchemaReader {
     }
 
     /// Returns one value for each field. If any field is invalid, reports the problems of all fields and returns nil.
-    fileprivate mutating func values(of fields: [AnyField], among members: [String: JSON5Value]) -> [any Sendable]? {
+    fileprivate mutating func values(of fields: [AnySchemaField], among members: [String: JSON5Value]) -> [any Sendable]? {
         var values: [any Sendable] = []
         values.reserveCapacity(fields.count)
         for field in fields {

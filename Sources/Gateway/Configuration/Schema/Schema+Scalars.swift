@@ -1,10 +1,10 @@
 import Posix
 
 /// An enum whose raw values are keywords in configuration files.
-typealias WordChoice = CaseIterable & Hashable & RawRepresentable<String> & Sendable
+typealias KeywordEnum = CaseIterable & Hashable & RawRepresentable<String> & Sendable
 
 /// The reason why a string in a configuration file is invalid, with a hint for fixing it.
-struct TextFault: Error {
+struct SchemaValueError: Error {
     let wrong: String
     let right: String
 }
@@ -15,14 +15,14 @@ extension Schema {
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
         _ noun: String, kind: ScalarKind = .text, write: @escaping @Sendable (Value) -> String = { "\"\($0)\"" },
-        parse: @escaping @Sendable (String) throws(TextFault) -> Value
+        parse: @escaping @Sendable (String) throws(SchemaValueError) -> Value
     ) -> Schema {
         Schema(.scalar(noun, kind), write: write) { node, reader in
             guard case .string(let text) = node.content else {
                 reader.report(at: node.offset, "found \(node.kind)", "use \(noun)")
                 return nil
             }
-            do throws(TextFault) {
+            do throws(SchemaValueError) {
                 return try parse(text)
             } catch {
                 reader.report(at: node.offset, error.wrong, error.right)
@@ -91,14 +91,14 @@ extension Schema where Value == UInt16 {
     static var port: Schema { Schema<Int>.integer(1...65535).map { UInt16($0) } }
 }
 
-extension Schema where Value: WordChoice {
+extension Schema where Value: KeywordEnum {
     /// The schema that accepts one of the enum's keywords.
     static var choice: Schema {
         let words = Value.allCases.map(\.rawValue)
         let noun = "one of \(words.map(quoted).joined(separator: ", "))"
-        return text(noun, kind: .words(words), write: { quoted($0.rawValue) }) { text throws(TextFault) in
+        return text(noun, kind: .words(words), write: { quoted($0.rawValue) }) { text throws(SchemaValueError) in
             if let value = Value(rawValue: text) { return value }
-            throw TextFault(
+            throw SchemaValueError(
                 wrong: "\(quoted(text)) is unknown",
                 right: SchemaReader.advice(for: text, among: words, else: "use \(noun)"))
         }
@@ -109,8 +109,8 @@ extension Schema where Value == String {
     /// The schema of a name that needs no quoting in a command line, URL or metric.
     static var name: Schema {
         let noun = "a name of 1 to 64 letters, digits, `-`, `_` or `.` that begins with a letter or digit"
-        return text(noun) { text throws(TextFault) in
-            guard isName(text) else { throw TextFault(wrong: "\(quoted(text)) is not a name", right: "use \(noun)") }
+        return text(noun) { text throws(SchemaValueError) in
+            guard isName(text) else { throw SchemaValueError(wrong: "\(quoted(text)) is not a name", right: "use \(noun)") }
             return text
         }
     }
@@ -123,9 +123,9 @@ extension Schema where Value == String {
 
     static var filePath: Schema {
         let noun = "a path of 1 to 1024 bytes"
-        return text(noun) { text throws(TextFault) in
+        return text(noun) { text throws(SchemaValueError) in
             guard 1...1024 ~= text.utf8.count, !text.utf8.contains(0) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a path", right: "use \(noun)")
             }
             return text
         }
@@ -137,12 +137,12 @@ extension Schema where Value == Nanoseconds {
     static func duration(from shortest: Nanoseconds, to longest: Nanoseconds) -> Schema {
         let bounds = "from \(durationText(shortest)) to \(durationText(longest))"
         let noun = "a duration \(bounds), such as \"500ms\", \"2s\" or \"1m\""
-        return text(noun, write: { quoted(durationText($0)) }) { text throws(TextFault) in
+        return text(noun, write: { quoted(durationText($0)) }) { text throws(SchemaValueError) in
             guard let duration = parseDuration(text) else {
-                throw TextFault(wrong: "\(quoted(text)) is not a duration", right: "use \(noun)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a duration", right: "use \(noun)")
             }
             guard shortest <= duration && duration <= longest else {
-                throw TextFault(wrong: "\(quoted(text)) is out of range", right: "use a duration \(bounds)")
+                throw SchemaValueError(wrong: "\(quoted(text)) is out of range", right: "use a duration \(bounds)")
             }
             return duration
         }

@@ -29,8 +29,8 @@ package struct Schema<Value: Sendable>: Sendable {
 
     /// Parses and validates a file, and also returns its warnings and the feature level that it requires.
     package func reading(
-        _ bytes: [UInt8], file: String, of age: ConfigurationReading<Value>.Age
-    ) throws(ConfigurationProblems) -> ConfigurationReading<Value> {
+        _ bytes: [UInt8], file: String, of age: LoadedConfiguration<Value>.Origin
+    ) throws(ConfigurationProblems) -> LoadedConfiguration<Value> {
         let source = SourceText(file: file, bytes: bytes)
         let root: JSON5Value
         do throws(JSON5SyntaxError) {
@@ -46,7 +46,7 @@ package struct Schema<Value: Sendable>: Sendable {
         let (refusals, laterRefusals) = reader.finish()
         let problems = age == .new ? (refusals + laterRefusals).sorted(by: ConfigurationProblem.isBefore) : refusals
         guard let value, problems.isEmpty else { throw ConfigurationProblems(problems: problems) }
-        return ConfigurationReading(value: value, warnings: age == .new ? [] : laterRefusals, need: need)
+        return LoadedConfiguration(value: value, warnings: age == .new ? [] : laterRefusals, need: need)
     }
 
     @inline(never) @_semantics("optimize.sil.specialize.generic.never")
@@ -120,9 +120,9 @@ package indirect enum SchemaShape: Hashable, Sendable {
     case scalar(String, ScalarKind = .any)
     case array(of: SchemaShape, count: ClosedRange<Int>)
     case dictionary(of: SchemaShape)
-    case object([FieldShape])
+    case object([SchemaFieldShape])
     /// A tagged union: an object in which the value of one key selects the other keys.
-    case tagged(key: String, alternatives: [String: [FieldShape]])
+    case tagged(key: String, alternatives: [String: [SchemaFieldShape]])
     /// A value that can be written either as a shorthand or in its full form.
     case short(SchemaShape, whole: SchemaShape)
 
@@ -161,7 +161,7 @@ package enum ScalarKind: Hashable, Sendable {
 }
 
 /// A description of one key of a configuration object, for error messages and the configuration reference.
-package struct FieldShape: Hashable, Sendable {
+package struct SchemaFieldShape: Hashable, Sendable {
     package var key: String
     package var shape: SchemaShape
     package var isRequired: Bool

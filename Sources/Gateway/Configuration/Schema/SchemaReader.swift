@@ -2,7 +2,7 @@ import Posix
 
 /// The context in which schemas read a configuration file. It tracks the current key path and collects problems.
 struct SchemaReader {
-    private enum Step {
+    private enum PathComponent {
         case key(String)
         case index(Int)
     }
@@ -16,7 +16,7 @@ struct SchemaReader {
         let what: String
     }
 
-    private struct Found {
+    private struct PendingProblem {
         /// The feature level that introduced the violated rule.
         var level = FeatureLevel.released
         let offset: Int
@@ -32,15 +32,15 @@ struct SchemaReader {
     private static let maximumFound = 10_000
 
     private let source: SourceText
-    private var path: [Step] = []
-    private var found: [Found] = []
+    private var path: [PathComponent] = []
+    private var found: [PendingProblem] = []
     private var uncollected = 0
     private var references: [Reference] = []
     /// The source offset of each `distinct` value, indexed by its uniqueness scope and then by its text.
     private var definitions: [String: [String: Int]] = [:]
     private var arrays: Set<String> = []
     /// The highest feature level that the file requires so far, and the key that requires it.
-    private(set) var need: LevelNeed?
+    private(set) var need: FeatureLevelRequirement?
 
     init(source: SourceText) { self.source = source }
 
@@ -74,7 +74,7 @@ struct SchemaReader {
         return "\(text(of: path[..<last]))[]\(text(of: path[(last + 1)...], isBeginning: false))"
     }
 
-    private func text(of steps: some Sequence<Step>, isBeginning: Bool = true) -> String {
+    private func text(of steps: some Sequence<PathComponent>, isBeginning: Bool = true) -> String {
         var text = ""
         for step in steps {
             switch step {
@@ -94,17 +94,17 @@ struct SchemaReader {
         since level: FeatureLevel = .released, at offset: Int, _ wrong: String,
         _ right: @escaping @autoclosure () -> String
     ) {
-        collect(Found(level: level, offset: offset, path: place(of: path), wrong: wrong, right: right))
+        collect(PendingProblem(level: level, offset: offset, path: place(of: path), wrong: wrong, right: right))
     }
 
     /// Records that the value at the current key path requires the feature level.
     mutating func need(_ level: FeatureLevel) {
-        if need.map({ $0.level < level }) ?? true { need = LevelNeed(level: level, what: place(of: path)) }
+        if need.map({ $0.level < level }) ?? true { need = FeatureLevelRequirement(level: level, what: place(of: path)) }
     }
 
-    private func place(of path: [Step]) -> String { path.isEmpty ? "file" : text(of: path) }
+    private func place(of path: [PathComponent]) -> String { path.isEmpty ? "file" : text(of: path) }
 
-    private mutating func collect(_ problem: Found) {
+    private mutating func collect(_ problem: PendingProblem) {
         if found.count < SchemaReader.maximumFound { found.append(problem) } else { uncollected += 1 }
     }
 
@@ -138,7 +138,7 @@ struct SchemaReader {
             if known[reference.value] != nil { continue }
             let wrong = "there is no \(reference.what) \(quoted(reference.value))"
             collect(
-                Found(offset: reference.offset, path: reference.path, wrong: wrong) {
+                PendingProblem(offset: reference.offset, path: reference.path, wrong: wrong) {
                     SchemaReader.advice(for: reference.value, among: known.keys.sorted(), else: "define it")
                 })
         }
@@ -147,7 +147,7 @@ struct SchemaReader {
 
     /// Returns a hint for an unknown name: the closest known name, a list of the known names, or `fallback`.
     static func advice(for word: String, among known: [String], else fallback: String) -> String {
-        if let closest = Spelling.closest(to: word, among: known) { return "did you mean \(quoted(closest))?" }
+        if let closest = SpellingCorrector.closest(to: word, among: known) { return "did you mean \(quoted(closest))?" }
         guard let last = known.last else { return fallback }
         if known.count == 1 { return "use \(quoted(last))" }
         if known.count > 20 { return fallback }
@@ -161,8 +161,8 @@ struct SchemaReader {
         return (problems { $0.level == .released }, problems { $0.level > .released })
     }
 
-    private func problems(where belongs: (Found) -> Bool) -> [ConfigurationProblem] {
-        let uncollected = belongs(Found(offset: 0, path: "", wrong: "", right: { "" })) ? uncollected : 0
+    private func problems(where belongs: (PendingProblem) -> Bool) -> [ConfigurationProblem] {
+        let uncollected = belongs(PendingProblem(offset: 0, path: "", wrong: "", right: { "" })) ? uncollected : 0
         let sorted = found.filter(belongs).enumerated().sorted {
             ($0.element.offset, $0.offset) < ($1.element.offset, $1.offset)
         }

@@ -5,7 +5,7 @@ extension Exchange {
     /// A request that no backend can have seen may always be retried. Any other request is retried only if its method
     /// is idempotent (RFC 9110 section 9.2.2). That the connection came from the pool proves nothing, because the
     /// backend may have read the request before it closed. Nothing is retried after the first byte of a response.
-    mutating func retryOrFail(_ failure: ExchangeAnswer, wasSeen: Bool) -> ExchangeActions {
+    mutating func retryOrFail(_ failure: LocalResponse, wasSeen: Bool) -> ExchangeActions {
         answer = failure
         let mayRepeat = !wasSeen || request.method.isIdempotent
         guard mayRepeat, !replied, requestKept, repetitions < Self.maximumRepetitions else { return fail(failure) }
@@ -15,7 +15,7 @@ extension Exchange {
         return [.discardUpstream, .retry]
     }
 
-    mutating func tryAgain(_ failure: ExchangeAnswer) -> ExchangeActions {
+    mutating func tryAgain(_ failure: LocalResponse) -> ExchangeActions {
         precondition(canTryAgain, "the request must be replayable")
         answer = failure
         replied = false
@@ -30,7 +30,7 @@ extension Exchange {
     /// A FIN acknowledges everything received before it, so a FIN that acknowledges nothing was sent before the request
     /// arrived. This is the usual race with a pooled connection. A reset proves less, because the backend's kernel may
     /// still have been delaying the ACK for bytes that the backend had read.
-    func wasSeen(_ delivery: Delivery, byReset: Bool) -> Bool {
+    func wasSeen(_ delivery: RequestDelivery, byReset: Bool) -> Bool {
         switch delivery {
         case .unsent: false
         case .unacknowledged: byReset
@@ -39,7 +39,7 @@ extension Exchange {
     }
 
     /// Ends the exchange with a local response. The client must not have been sent a final response head yet.
-    mutating func fail(_ failure: ExchangeAnswer) -> ExchangeActions {
+    mutating func fail(_ failure: LocalResponse) -> ExchangeActions {
         answer = failure
         self.failure = failure
         phase = .over
@@ -88,14 +88,14 @@ extension Exchange {
     }
 
     /// Ends the exchange when a response that has already started cannot be completed.
-    mutating func cutShort(_ failure: ExchangeAnswer) -> ExchangeActions {
+    mutating func cutShort(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
         phase = .over
         return [.discardUpstream, .cutShort]
     }
 
     /// Ends the exchange without sending anything more, because the client has disconnected or stopped reading.
-    mutating func abandon(_ failure: ExchangeAnswer) -> ExchangeActions {
+    mutating func abandon(_ failure: LocalResponse) -> ExchangeActions {
         self.failure = failure
         phase = .over
         return [.discardUpstream, .abandon]

@@ -48,10 +48,10 @@ package struct Exchange: Sendable {
     var upstreamEnded = false
 
     /// The response to send on the `respond` action. Between attempts it holds the failure of the latest one.
-    package internal(set) var answer = ExchangeAnswer.noBackend
+    package internal(set) var answer = LocalResponse.noBackend
 
     /// The reason why the client gets no complete response from a backend. It is nil until the exchange has finished.
-    package internal(set) var failure: ExchangeAnswer?
+    package internal(set) var failure: LocalResponse?
 
     /// Starts an exchange in the `connecting` phase, for a request that still needs a backend.
     package init(_ request: RequestTraits) {

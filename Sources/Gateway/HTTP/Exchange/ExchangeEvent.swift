@@ -6,7 +6,7 @@ package enum ExchangeEvent: Sendable {
     // MARK: Events from the client
 
     /// The request head or the framing of the request body is malformed.
-    case invalidRequest(HTTPFault)
+    case invalidRequest(HTTPError)
     case requestBody
     /// The request body is complete. This is not reported for requests without a body.
     case requestEnd
@@ -20,7 +20,7 @@ package enum ExchangeEvent: Sendable {
     // MARK: Events from routing
 
     case unroutable
-    case answered(ExchangeAnswer)
+    case answered(LocalResponse)
     /// The client is served a cached response. Report `responseEnd` once all of it has been sent.
     case stored
     /// No backend can take the request, or the request has used up its attempts or its time.
@@ -36,19 +36,19 @@ package enum ExchangeEvent: Sendable {
     /// An interim or final response head was parsed. If a final response other than 101 has no body, report
     /// `responseEnd` next.
     case response(ResponseTraits)
-    case invalidResponse(HTTPFault)
+    case invalidResponse(HTTPError)
     case responseBody
     /// The response body is complete according to its framing. `isClean` is true if the whole request was written and
     /// no extra bytes followed the response.
     case responseEnd(isClean: Bool)
     /// The backend has closed its side of the connection. The payload says how much of the request may have reached it.
-    case upstreamEnd(Delivery)
+    case upstreamEnd(RequestDelivery)
     /// The backend reset the connection, or writing to it failed.
-    case upstreamLost(Delivery)
+    case upstreamLost(RequestDelivery)
 
     /// The worker treats this attempt's response, or the lack of one, as a failure and retries on another backend.
     /// Report it only if `canRetrySafely` is true and another backend is available.
-    case tryAgain(ExchangeAnswer)
+    case tryAgain(LocalResponse)
     /// The backend's response means that the request may be retried whatever its method, such as a retryable gRPC
     /// status. Report it only if `canRetry` is true.
     case declined
@@ -58,7 +58,7 @@ package enum ExchangeEvent: Sendable {
 }
 
 /// How far a request got on a backend connection that died.
-package enum Delivery: Sendable, CaseIterable {
+package enum RequestDelivery: Sendable, CaseIterable {
     /// No byte of the request was handed to the kernel.
     case unsent
     /// The backend's kernel has acknowledged no byte of the request (`tcpi_bytes_acked` is unchanged).

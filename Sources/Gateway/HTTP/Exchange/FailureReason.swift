@@ -46,7 +46,7 @@ package enum FailureReason: Int, Hashable, Sendable, CaseIterable {
     var isBackendsTime: Bool { self == .responseTimeout || self == .totalTimeout || self == .refusedByBackends }
 }
 
-extension ExchangeAnswer {
+extension LocalResponse {
     /// The reason to log and count, or nil if this local response is intended, such as a redirect.
     package var failure: FailureReason? {
         switch self {
@@ -79,7 +79,7 @@ extension ExchangeAnswer {
         }
     }
 
-    var fault: HTTPFault? {
+    var fault: HTTPError? {
         switch self {
         case .faultyRequest(let fault), .backendFaulty(let fault): fault
         case .incompleteRequest, .requestTimeout, .noRoute, .tooManyConnections, .lastHop, .movedToHTTPS, .redirected,

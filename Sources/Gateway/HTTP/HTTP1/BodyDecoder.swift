@@ -1,4 +1,4 @@
-package struct BodyProgress: Equatable, Sendable {
+package struct BodyDecodeResult: Equatable, Sendable {
     /// The number of input bytes that belonged to the body, including framing. If the body is complete, the remaining
     /// bytes belong to the next message. Otherwise they must be passed in again, ahead of the next input.
     package var consumed: Int
@@ -43,18 +43,18 @@ package struct BodyDecoder: Sendable {
     }
 
     /// Decodes the next bytes of the body. A chunked body is compacted in place.
-    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPFault) -> BodyProgress {
+    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
         switch mode {
         case .counted(let remaining):
             let count = Int(min(remaining, UInt64(bytes.count)))
             mode = .counted(remaining: remaining - UInt64(count))
-            return BodyProgress(consumed: count, data: 0..<count, isComplete: UInt64(count) == remaining)
+            return BodyDecodeResult(consumed: count, data: 0..<count, isComplete: UInt64(count) == remaining)
         case .chunked(var decoder):
             let progress = try decoder.decode(bytes)
             mode = .chunked(decoder)
             return progress
         case .untilClose:
-            return BodyProgress(consumed: bytes.count, data: 0..<bytes.count, isComplete: false)
+            return BodyDecodeResult(consumed: bytes.count, data: 0..<bytes.count, isComplete: false)
         }
     }
 

@@ -29,8 +29,8 @@ package struct ChunkedDecoder: Sendable {
     var lacksOnlyTrailer: Bool { state == .trailer }
 
     /// Decodes `bytes` and moves the chunk data to the front of the buffer.
-    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPFault) -> BodyProgress {
-        var progress = BodyProgress(consumed: 0, data: 0..<0, isComplete: false)
+    package mutating func decode(_ bytes: UnsafeMutableRawBufferPointer) throws(HTTPError) -> BodyDecodeResult {
+        var progress = BodyDecodeResult(consumed: 0, data: 0..<0, isComplete: false)
         var written = 0
         while progress.consumed < bytes.count, state != .done {
             if state == .data {
@@ -62,7 +62,7 @@ package struct ChunkedDecoder: Sendable {
     }
 
     /// Advances the state machine by one byte that is neither chunk data nor part of the trailer section.
-    private mutating func step(_ byte: UInt8) throws(HTTPFault) {
+    private mutating func step(_ byte: UInt8) throws(HTTPError) {
         switch state {
         case .size, .sizeSpace:
             try size(byte)
@@ -94,7 +94,7 @@ package struct ChunkedDecoder: Sendable {
         state = remaining == 0 ? .trailer : .data
     }
 
-    private mutating func size(_ byte: UInt8) throws(HTTPFault) {
+    private mutating func size(_ byte: UInt8) throws(HTTPError) {
         if state == .size, let digit = byte.hexadecimalValue {
             guard remaining < Self.sizeLimit >> 4 else { throw .chunkSizeOverflow }
             if sizeDigits < Self.ordinaryDigits { sizeDigits += 1 } else { try countSurplus() }
@@ -118,14 +118,14 @@ package struct ChunkedDecoder: Sendable {
         }
     }
 
-    private mutating func countSurplus() throws(HTTPFault) {
+    private mutating func countSurplus() throws(HTTPError) {
         surplus += 1
         guard surplus <= Self.maximumSurplus else { throw .chunkExtensionTooLong }
     }
 
     /// Parses one byte of a chunk extension: a name, and a value that is a token or a quoted string (RFC 9112 section
     /// 7.1.1). Characters that another recipient could mistake for the end of the line are rejected.
-    private mutating func chunkExtension(_ byte: UInt8) throws(HTTPFault) {
+    private mutating func chunkExtension(_ byte: UInt8) throws(HTTPError) {
         try countSurplus()
         if byte == .lineFeed { throw .bareLineFeed }
         guard byte >= 0x20 && byte != 0x7f || byte == .horizontalTab || byte == .carriageReturn else {

@@ -10,14 +10,14 @@ struct ConnectionOptions {
     /// True if an option names a field that would otherwise be forwarded.
     private(set) var namesFields = false
 
-    mutating func add(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
+    mutating func add(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         byteCount += Int(value.count)
         guard byteCount <= Self.maximumBytes else { throw .fault(.invalidConnection) }
         var position = value.start
-        while let element = ListElements.next(bytes, at: &position, to: value.end) {
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             guard !element.isEmpty else { continue }
-            guard ListElements.isToken(bytes, element) else { throw .fault(.invalidConnection) }
-            if Scan.matches(bytes, element, "close") {
+            guard CommaSeparatedList.isToken(bytes, element) else { throw .fault(.invalidConnection) }
+            if ByteScanner.matches(bytes, element, "close") {
                 close = true
             } else {
                 add(.ofName(bytes, element))

@@ -7,12 +7,12 @@ struct FramingFields {
     private var hasOtherCoding = false
 
     /// Parses one Content-Length line. A list is rejected even if all its values are equal.
-    mutating func addContentLength(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
+    mutating func addContentLength(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         guard contentLength == nil else { throw .fault(.repeatedContentLength) }
         guard !value.isEmpty else { throw .fault(.invalidContentLength) }
         var length: UInt64 = 0
         for index in value.range {
-            let digit = Scan.byte(bytes, index) &- 0x30
+            let digit = ByteScanner.byte(bytes, index) &- 0x30
             guard digit < 10 else { throw .fault(.invalidContentLength) }
             let (tenfold, overflow) = length.multipliedReportingOverflow(by: 10)
             let sum = tenfold &+ UInt64(digit)
@@ -23,17 +23,17 @@ struct FramingFields {
     }
 
     /// Parses one Transfer-Encoding line. Empty list elements are rejected.
-    mutating func addTransferEncoding(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
+    mutating func addTransferEncoding(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         hasTransferEncoding = true
-        guard !value.isEmpty, Scan.byte(bytes, value.end &- 1) != .comma else {
+        guard !value.isEmpty, ByteScanner.byte(bytes, value.end &- 1) != .comma else {
             throw .fault(.invalidTransferEncoding)
         }
         var position = value.start
-        while let element = ListElements.next(bytes, at: &position, to: value.end) {
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
             guard !endsInChunked else { throw .fault(.chunkedNotLast) }
-            let name = ByteSlice(from: element.start, to: min(Scan.tokenEnd(bytes, from: element.start), element.end))
+            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
             guard !name.isEmpty else { throw .fault(.invalidTransferEncoding) }
-            if name == element, Scan.matches(bytes, name, "chunked") {
+            if name == element, ByteScanner.matches(bytes, name, "chunked") {
                 endsInChunked = true
             } else {
                 guard name == element || hasParameters(bytes, element, behind: name) else {
@@ -45,13 +45,13 @@ struct FramingFields {
     }
 
     private func hasParameters(_ bytes: RawSpan, _ element: ByteSlice, behind name: ByteSlice) -> Bool {
-        let next = Scan.skipWhitespace(bytes, from: name.end, to: element.end)
-        return next < element.end && Scan.byte(bytes, next) == .semicolon
+        let next = ByteScanner.skipWhitespace(bytes, from: name.end, to: element.end)
+        return next < element.end && ByteScanner.byte(bytes, next) == .semicolon
     }
 
     /// Returns whether the body is chunked, and throws for any other transfer coding. Call this after all fields have
     /// been added.
-    func isChunked(version: HTTPVersion) throws(ParseStop) -> Bool {
+    func isChunked(version: HTTPVersion) throws(HeadParseError) -> Bool {
         guard hasTransferEncoding else { return false }
         guard version == .http11 else { throw .fault(.transferEncodingInHTTP10) }
         guard contentLength == nil else { throw .fault(.contentLengthWithTransferEncoding) }

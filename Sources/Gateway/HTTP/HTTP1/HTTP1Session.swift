@@ -2,7 +2,7 @@
 /// and whether the connection takes another request (RFC 9112 sections 6, 7 and 9). `Exchange` handles the individual
 /// requests.
 package struct HTTP1Session: Sendable {
-    package enum Next: Sendable {
+    package enum ConnectionDisposition: Sendable {
         case request
         /// Send all pending bytes, half-close, drain the input for a while and then close. Closing with unread input
         /// would reset the connection and could lose the response in transit.
@@ -11,7 +11,7 @@ package struct HTTP1Session: Sendable {
         case reset
     }
 
-    package struct Reply: Sendable {
+    package struct ResponseFraming: Sendable {
         package var framing = BodyFraming.none
         package var announcesClose = false
 
@@ -36,8 +36,8 @@ package struct HTTP1Session: Sendable {
 
     /// Chooses the framing for forwarding a backend's response. A body of unknown length is chunked for HTTP/1.1
     /// clients, and delimited by closing the connection for HTTP/1.0 clients.
-    package mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool) -> Reply {
-        var reply = Reply()
+    package mutating func forward(_ response: BodyFraming, to request: RequestTraits, isRequestRead: Bool) -> ResponseFraming {
+        var reply = ResponseFraming()
         switch response {
         case .none, .length: reply.framing = response
         case .chunked, .untilClose: reply.framing = request.version == .http10 ? .untilClose : .chunked
@@ -53,16 +53,16 @@ package struct HTTP1Session: Sendable {
     ///
     /// Interim responses may still be queued for a slow client, and the worker may then omit the final response.
     /// Nothing may follow a missing response, so the connection always closes if there were interim responses.
-    package mutating func answer(isRequestRead: Bool, hasInterim: Bool) -> Reply {
+    package mutating func answer(isRequestRead: Bool, hasInterim: Bool) -> ResponseFraming {
         persists = persists && isRequestRead && !hasInterim
-        var reply = Reply()
+        var reply = ResponseFraming()
         reply.announcesClose = !staysOpen
         return reply
     }
 
-    package mutating func beginTunnel() -> Reply {
+    package mutating func beginTunnel() -> ResponseFraming {
         persists = false
-        return Reply()
+        return ResponseFraming()
     }
 
     /// Decides what happens to the connection after an exchange.
@@ -70,7 +70,7 @@ package struct HTTP1Session: Sendable {
     /// - Parameters:
     ///   - actions: The actions with which the exchange ended.
     ///   - framing: The framing of the response.
-    package func next(after actions: ExchangeActions, _ framing: BodyFraming) -> Next {
+    package func next(after actions: ExchangeActions, _ framing: BodyFraming) -> ConnectionDisposition {
         if actions.contains(.end) { return staysOpen ? .request : .close }
         // If the body has a length or is chunked, the client can detect truncation even after an orderly close.
         return actions.contains(.cutShort) && framing != .untilClose ? .close : .reset

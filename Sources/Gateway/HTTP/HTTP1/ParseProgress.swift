@@ -14,7 +14,7 @@ package struct ParseProgress: Sendable {
     mutating func isWorthwhile(_ bytes: RawSpan, _ limits: HeadLimits) -> Bool {
         guard seen > 0, bytes.byteCount < limits.bytes else { return true }
         guard hasStartLine || bytes.byteCount < limits.requestLineBytes else { return true }
-        if Scan.lineFeed(bytes, from: min(seen, bytes.byteCount), to: bytes.byteCount) != nil { return true }
+        if ByteScanner.lineFeed(bytes, from: min(seen, bytes.byteCount), to: bytes.byteCount) != nil { return true }
         seen = bytes.byteCount
         return false
     }
@@ -26,9 +26,9 @@ package struct ParseProgress: Sendable {
     }
 }
 
-package enum HeadParse<Head: Sendable>: Sendable {
+package enum HeadParseResult<Head: Sendable>: Sendable {
     /// The head is not complete yet. Parse again when more bytes have been appended.
     case incomplete
     case complete(Head)
-    case invalid(HTTPFault)
+    case invalid(HTTPError)
 }

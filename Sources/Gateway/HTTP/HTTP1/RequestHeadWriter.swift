@@ -15,7 +15,7 @@ package struct ForwardingContext: @unchecked Sendable {
     package var backend: SocketAddress
     /// The field in which the peer's list of earlier hops is trusted and preserved, or nil if the peer is not a trusted
     /// proxy.
-    package var trustedField: ForwardedField?
+    package var trustedField: ClientAddressField?
     /// The subject of the client's verified certificate, or empty if there is none. The bytes must stay valid while the
     /// context is in use.
     package var certificateSubject: UnsafeRawBufferPointer
@@ -27,7 +27,7 @@ package struct ForwardingContext: @unchecked Sendable {
 
     package init(
         client: IPAddress, peer: IPAddress? = nil, scheme: Scheme, backend: SocketAddress,
-        trustedField: ForwardedField? = nil, certificateSubject: UnsafeRawBufferPointer = .empty
+        trustedField: ClientAddressField? = nil, certificateSubject: UnsafeRawBufferPointer = .empty
     ) {
         self.client = client
         self.peer = peer ?? client
@@ -51,13 +51,13 @@ package enum RequestHeadWriter {
         context: ForwardingContext, trace: RequestTrace = .none, edits: RequestEdits = RequestEdits(),
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
-        var output = HeadOutput(buffer)
+        var output = HeadWriter(buffer)
         writeRequestLine(head, source, edits, &output)
         writeHost(head, source, context, edits, &output)
-        ForwardedFields.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
+        FieldForwarder.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) { field in
             forwards(field, of: head, source, fields, context, trace)
         }
-        ForwardedForFields.write(head, of: source, fields, context, to: &output)
+        ForwardingFieldsWriter.write(head, of: source, fields, context, to: &output)
         trace.write(to: &output)
         if !context.certificateSubject.isEmpty {
             output.write("X-Client-Certificate-Subject: ")
@@ -65,7 +65,7 @@ package enum RequestHeadWriter {
             output.write("\r\n")
         }
         edits.lines.write(to: &output)
-        if trace.addsVia { output.write(HopFields.via(head.traits.version)) }
+        if trace.addsVia { output.write(HopFieldWriter.via(head.traits.version)) }
         writeHop(head, source, fields, &output)
         return output.count
     }
@@ -94,12 +94,12 @@ package enum RequestHeadWriter {
             if !isBelieved || trace.replaces(field, of: source) { return false }
         }
         return !head.connectionNamesFields
-            || !ForwardedFields.connectionNames(field.name, source, fields, count: head.fieldCount)
+            || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
     }
 
     @inline(__always)
     private static func writeRequestLine(
-        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ edits: RequestEdits, _ output: inout HeadOutput
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ edits: RequestEdits, _ output: inout HeadWriter
     ) {
         output.write(head.methodName, of: source)
         output.write(.space)
@@ -122,7 +122,7 @@ package enum RequestHeadWriter {
     @inline(__always)
     private static func writeHost(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ context: ForwardingContext, _ edits: RequestEdits,
-        _ output: inout HeadOutput
+        _ output: inout HeadWriter
     ) {
         guard head.replacesHost || head.authority.isEmpty || !edits.host.isEmpty else { return }
         output.write("Host: ")
@@ -140,7 +140,7 @@ package enum RequestHeadWriter {
     /// connection is persistent by default.
     private static func writeHop(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ output: inout HeadOutput
+        _ output: inout HeadWriter
     ) {
         if let hops = head.maxForwards {
             output.write("Max-Forwards: ")
@@ -153,10 +153,10 @@ package enum RequestHeadWriter {
         case (false, true): output.write("Connection: TE\r\n")
         case (false, false): break
         }
-        if head.traits.wantsUpgrade { HopFields.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
+        if head.traits.wantsUpgrade { HopFieldWriter.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
         // Some backends send trailers only if the request has `TE: trailers`.
         if head.takesTrailers { output.write("TE: trailers\r\n") }
-        HopFields.writeFraming(head.traits.framing, to: &output)
+        HopFieldWriter.writeFraming(head.traits.framing, to: &output)
         output.write("\r\n")
     }
 }

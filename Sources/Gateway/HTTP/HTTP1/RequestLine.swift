@@ -7,9 +7,9 @@ struct RequestLine {
 
     /// Parses the request line at `position` and advances past it.
     @inline(__always)
-    static func parse(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) -> RequestLine {
-        let methodEnd = Scan.tokenEnd(bytes, from: position)
-        guard try Scan.required(bytes, methodEnd) == .space, methodEnd > position else {
+    static func parse(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) -> RequestLine {
+        let methodEnd = ByteScanner.tokenEnd(bytes, from: position)
+        guard try ByteScanner.required(bytes, methodEnd) == .space, methodEnd > position else {
             throw .fault(methodFault(bytes, from: position, to: methodEnd))
         }
         let methodName = ByteSlice(from: position, to: methodEnd)
@@ -19,16 +19,16 @@ struct RequestLine {
         var index = methodEnd &+ 1
         let target = try RequestTarget.parse(bytes, at: &index)
         guard !target.isAsterisk || method == .options else { throw .fault(.asteriskNotOptions) }
-        let version = try ProtocolVersion.parse(bytes, at: index &+ 1)
-        index &+= 1 &+ ProtocolVersion.byteCount
-        let end = try Scan.required(bytes, index)
+        let version = try HTTPVersionParser.parse(bytes, at: index &+ 1)
+        index &+= 1 &+ HTTPVersionParser.byteCount
+        let end = try ByteScanner.required(bytes, index)
         guard end == .carriageReturn || end == .lineFeed else { throw .fault(.invalidRequestLine) }
-        position = try FieldLine.endOfLine(bytes, at: index)
+        position = try FieldLineParser.endOfLine(bytes, at: index)
         return RequestLine(method: method, methodName: methodName, target: target, version: version)
     }
 
-    private static func methodFault(_ bytes: RawSpan, from start: Int, to end: Int) -> HTTPFault {
-        switch Scan.byte(bytes, end) {
+    private static func methodFault(_ bytes: RawSpan, from start: Int, to end: Int) -> HTTPError {
+        switch ByteScanner.byte(bytes, end) {
         case 0: .nulByte
         case .carriageReturn, .lineFeed: .invalidRequestLine
         default: .invalidMethod
@@ -40,19 +40,19 @@ struct RequestLine {
     private static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> HTTPMethod {
         switch name.count {
         case 3:
-            if Scan.matches(bytes, name, "get") { return .get }
-            return Scan.matches(bytes, name, "put") ? .put : .other
+            if ByteScanner.matches(bytes, name, "get") { return .get }
+            return ByteScanner.matches(bytes, name, "put") ? .put : .other
         case 4:
-            if Scan.matches(bytes, name, "post") { return .post }
-            return Scan.matches(bytes, name, "head") ? .head : .other
+            if ByteScanner.matches(bytes, name, "post") { return .post }
+            return ByteScanner.matches(bytes, name, "head") ? .head : .other
         case 5:
-            if Scan.matches(bytes, name, "patch") { return .patch }
-            return Scan.matches(bytes, name, "trace") ? .trace : .other
+            if ByteScanner.matches(bytes, name, "patch") { return .patch }
+            return ByteScanner.matches(bytes, name, "trace") ? .trace : .other
         case 6:
-            return Scan.matches(bytes, name, "delete") ? .delete : .other
+            return ByteScanner.matches(bytes, name, "delete") ? .delete : .other
         case 7:
-            if Scan.matches(bytes, name, "options") { return .options }
-            return Scan.matches(bytes, name, "connect") ? .connect : .other
+            if ByteScanner.matches(bytes, name, "options") { return .options }
+            return ByteScanner.matches(bytes, name, "connect") ? .connect : .other
         default:
             return .other
         }
@@ -62,29 +62,29 @@ struct RequestLine {
     /// methods must be uppercase.
     @inline(__always)
     private static func isUppercase(_ bytes: RawSpan, _ letters: ByteSlice) -> Bool {
-        for index in letters.range where Scan.byte(bytes, index) & 0x20 != 0 { return false }
+        for index in letters.range where ByteScanner.byte(bytes, index) & 0x20 != 0 { return false }
         return true
     }
 }
 
 /// Parses the `HTTP/1.x` version in a start line (RFC 9112 section 2.3).
-enum ProtocolVersion {
+enum HTTPVersionParser {
     static let byteCount = 8
 
     /// Parses the HTTP version at `index`, which is always `byteCount` bytes long.
     @inline(__always)
-    static func parse(_ bytes: RawSpan, at index: Int) throws(ParseStop) -> HTTPVersion {
+    static func parse(_ bytes: RawSpan, at index: Int) throws(HeadParseError) -> HTTPVersion {
         guard index &+ byteCount <= bytes.byteCount else {
-            let hasEnd = Scan.lineFeed(bytes, from: index, to: bytes.byteCount) != nil
+            let hasEnd = ByteScanner.lineFeed(bytes, from: index, to: bytes.byteCount) != nil
             throw hasEnd ? .fault(.invalidVersion) : .incomplete
         }
-        let word = Scan.word(bytes, index)
+        let word = ByteScanner.word(bytes, index)
         if word == 0x312e_312f_5054_5448 { return .http11 }
         if word == 0x302e_312f_5054_5448 { return .http10 }
         return try rare(word)
     }
 
-    private static func rare(_ word: UInt64) throws(ParseStop) -> HTTPVersion {
+    private static func rare(_ word: UInt64) throws(HeadParseError) -> HTTPVersion {
         let major = UInt8(truncatingIfNeeded: word >> 40)
         let minor = UInt8(truncatingIfNeeded: word >> 56)
         guard word & 0x00ff_00ff_ffff_ffff == 0x002e_002f_5054_5448, major &- 0x30 < 10, minor &- 0x30 < 10 else {

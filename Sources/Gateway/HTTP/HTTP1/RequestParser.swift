@@ -8,16 +8,16 @@ package enum RequestParser {
     package static func parse(
         _ message: UnsafeMutableRawBufferPointer, fields: borrowing FieldTable, progress: inout ParseProgress,
         limits: HeadLimits = .standard
-    ) -> HeadParse<RequestHead> {
+    ) -> HeadParseResult<RequestHead> {
         let window = UnsafeMutableRawBufferPointer(rebasing: message.prefix(limits.bytes))
         let bytes = UnsafeRawBufferPointer(window).bytes
         guard bytes.byteCount > 0, progress.isWorthwhile(bytes, limits) else { return .incomplete }
-        let first = Scan.byte(bytes, 0)
+        let first = ByteScanner.byte(bytes, 0)
         guard ByteSet.token.contains(first) || first == .carriageReturn else {
             return .invalid(first == .lineFeed ? .bareLineFeed : .invalidMethod)
         }
-        var state = RequestHeadState()
-        do throws(ParseStop) {
+        var state = RequestParserState()
+        do throws(HeadParseError) {
             try state.parseStartLine(bytes, limits)
             try state.parseFields(bytes, into: fields, limits)
             return .complete(try state.finish(window, fields))
@@ -27,23 +27,23 @@ package enum RequestParser {
     }
 }
 
-private struct RequestHeadState {
+private struct RequestParserState {
     private var lineStart = 0
     private var hasStartLine = false
     private var head = RequestHead()
     private var target = RequestTarget()
     private var framing = FramingFields()
     private var connection = ConnectionOptions()
-    private var host: Authority?
+    private var host: URIAuthority?
     private var expectsContinue = false
     private var upgrades = 0
     private var upgradesToHTTP2 = false
 
     @inline(__always)
-    mutating func parseStartLine(_ bytes: RawSpan, _ limits: HeadLimits) throws(ParseStop) {
+    mutating func parseStartLine(_ bytes: RawSpan, _ limits: HeadLimits) throws(HeadParseError) {
         // Skip empty lines, which some clients send after a request body (RFC 9112 section 2.2).
-        while try Scan.required(bytes, lineStart) == .carriageReturn {
-            lineStart = try FieldLine.endOfLine(bytes, at: lineStart)
+        while try ByteScanner.required(bytes, lineStart) == .carriageReturn {
+            lineStart = try FieldLineParser.endOfLine(bytes, at: lineStart)
         }
         var position = lineStart
         let line = try RequestLine.parse(bytes, at: &position)
@@ -59,10 +59,10 @@ private struct RequestHeadState {
     @inline(__always)
     mutating func parseFields(
         _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
-    ) throws(ParseStop) {
+    ) throws(HeadParseError) {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
-        while try FieldLine.next(bytes, at: &lineStart, into: &field) {
+        while try FieldLineParser.next(bytes, at: &lineStart, into: &field) {
             guard count < limits.fields else { throw .fault(.tooManyFields) }
             fields[count] = field
             count &+= 1
@@ -72,11 +72,11 @@ private struct RequestHeadState {
         head.byteCount = lineStart
     }
 
-    private mutating func take(_ bytes: RawSpan, _ field: HeaderField) throws(ParseStop) {
+    private mutating func take(_ bytes: RawSpan, _ field: HeaderField) throws(HeadParseError) {
         switch field.known {
         case .host:
             guard host == nil else { throw .fault(.repeatedHost) }
-            host = try Authority.parse(bytes, field.value)
+            host = try URIAuthority.parse(bytes, field.value)
         case .connection:
             try connection.add(bytes, field.value)
         case .contentLength:
@@ -88,7 +88,7 @@ private struct RequestHeadState {
             upgradesToHTTP2 = upgradesToHTTP2 || namesHTTP2(bytes, field.value)
         case .expect:
             guard head.traits.version == .http11 else { break }
-            guard ListElements.isToken(bytes, field.value), Scan.matches(bytes, field.value, "100-continue") else {
+            guard CommaSeparatedList.isToken(bytes, field.value), ByteScanner.matches(bytes, field.value, "100-continue") else {
                 throw .fault(.unsupportedExpectation)
             }
             expectsContinue = true
@@ -107,11 +107,11 @@ private struct RequestHeadState {
     }
 
     /// Parses the Max-Forwards value. A number that is too large saturates at the maximum.
-    private mutating func takeMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(ParseStop) {
+    private mutating func takeMaxForwards(_ bytes: RawSpan, _ value: ByteSlice) throws(HeadParseError) {
         guard head.maxForwards == nil, !value.isEmpty else { throw .fault(.invalidMaxForwards) }
         var number: UInt32 = 0
         for index in value.range {
-            let digit = Scan.byte(bytes, index) &- 0x30
+            let digit = ByteScanner.byte(bytes, index) &- 0x30
             guard digit < 10 else { throw .fault(.invalidMaxForwards) }
             number = number > (UInt32.max - 9) / 10 ? .max : number * 10 + UInt32(digit)
         }
@@ -120,8 +120,8 @@ private struct RequestHeadState {
 
     private func namesTrailers(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
         var position = value.start
-        while let element = ListElements.next(bytes, at: &position, to: value.end) {
-            if ListElements.isToken(bytes, element), Scan.matches(bytes, element, "trailers") {
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            if CommaSeparatedList.isToken(bytes, element), ByteScanner.matches(bytes, element, "trailers") {
                 return head.traits.version == .http11
             }
         }
@@ -132,9 +132,9 @@ private struct RequestHeadState {
     /// carry requests past all rules of the gateway.
     private func namesHTTP2(_ bytes: RawSpan, _ value: ByteSlice) -> Bool {
         var position = value.start
-        while let element = ListElements.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(from: element.start, to: min(Scan.tokenEnd(bytes, from: element.start), element.end))
-            if Scan.matches(bytes, name, "h2c") || Scan.matches(bytes, name, "h2") { return true }
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
+            if ByteScanner.matches(bytes, name, "h2c") || ByteScanner.matches(bytes, name, "h2") { return true }
         }
         return false
     }
@@ -143,10 +143,10 @@ private struct RequestHeadState {
     @inline(__always)
     mutating func finish(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
-    ) throws(ParseStop) -> RequestHead {
+    ) throws(HeadParseError) -> RequestHead {
         guard host != nil || head.traits.version == .http10 else { throw .fault(.missingHost) }
         if target.isAbsolute {
-            host = try Authority.parse(UnsafeRawBufferPointer(window).bytes, target.authority)
+            host = try URIAuthority.parse(UnsafeRawBufferPointer(window).bytes, target.authority)
             head.replacesHost = true
         }
         if let host { try take(host, window) }
@@ -172,7 +172,7 @@ private struct RequestHeadState {
             && target.path.end == target.authority.start
     }
 
-    private mutating func take(_ host: Authority, _ window: UnsafeMutableRawBufferPointer) throws(ParseStop) {
+    private mutating func take(_ host: URIAuthority, _ window: UnsafeMutableRawBufferPointer) throws(HeadParseError) {
         let normal = host.isNormal ? host : try host.normalized(in: window)
         head.replacesHost = head.replacesHost || !host.isNormal
         head.authority = normal.text
@@ -183,12 +183,12 @@ private struct RequestHeadState {
     /// the `HTTP/1.1` that follows.
     private mutating func takePath(
         _ window: UnsafeMutableRawBufferPointer, _ fields: borrowing FieldTable
-    ) throws(ParseStop) {
+    ) throws(HeadParseError) {
         if target.isAsterisk {
             head.path = ByteSlice(offset: head.methodName.end + "* HTTP/".utf8.count, count: 1)
         } else if target.needsNormalizing {
             // Invalid UTF-8, such as an overlong encoding, could hide a slash or a dot that only lenient decoders see.
-            guard !target.hasHighBytes || Scan.isUTF8(window, target.path) else { throw .fault(.invalidTarget) }
+            guard !target.hasHighBytes || ByteScanner.isUTF8(window, target.path) else { throw .fault(.invalidTarget) }
             (head.path, head.normalPathBytes) = try PathNormalizer.normalize(
                 window, target.path, into: fields.normalPath)
         } else {
@@ -199,9 +199,9 @@ private struct RequestHeadState {
     /// Turns a parser error into a result. An error counts only once its line is complete or a size limit is exceeded;
     /// until then the head is incomplete.
     mutating func stopped(
-        by stop: ParseStop, _ bytes: RawSpan, _ progress: inout ParseProgress, _ limits: HeadLimits
-    ) -> HeadParse<RequestHead> {
-        let lineFeed = Scan.lineFeed(bytes, from: lineStart, to: bytes.byteCount)
+        by stop: HeadParseError, _ bytes: RawSpan, _ progress: inout ParseProgress, _ limits: HeadLimits
+    ) -> HeadParseResult<RequestHead> {
+        let lineFeed = ByteScanner.lineFeed(bytes, from: lineStart, to: bytes.byteCount)
         if !hasStartLine, (lineFeed ?? bytes.byteCount) - lineStart >= limits.requestLineBytes {
             return .invalid(.targetTooLong)
         }

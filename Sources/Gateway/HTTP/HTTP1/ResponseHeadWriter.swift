@@ -1,4 +1,4 @@
-package struct ReplySettings: @unchecked Sendable {
+package struct ResponseWriteSettings: @unchecked Sendable {
     package var framing: BodyFraming
     package var announcesClose: Bool
     /// The HTTP version of the request. HTTP/1.0 clients need an explicit `Connection: keep-alive`.
@@ -26,17 +26,17 @@ package enum ResponseHeadWriter {
     /// Writes the head and returns its length, or nil if it does not fit in `buffer`. `source` is the message that was
     /// parsed into `head` and `fields`, and must not overlap `buffer`.
     package static func write(
-        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, settings: ReplySettings,
+        _ head: ResponseHead, of source: UnsafeRawBufferPointer, fields: borrowing FieldTable, settings: ResponseWriteSettings,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int? {
-        var output = HeadOutput(buffer)
+        var output = HeadWriter(buffer)
         writeStatusLine(head, source, &output)
         if head.isMended {
             for index in 0..<head.fieldCount where goesOn(fields[index], head, source, fields, settings) {
                 writeAnew(fields[index], source, &output)
             }
         } else {
-            ForwardedFields.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
+            FieldForwarder.write(source, fields, count: head.fieldCount, headEnd: head.byteCount, to: &output) {
                 goesOn($0, head, source, fields, settings)
             }
         }
@@ -46,7 +46,7 @@ package enum ResponseHeadWriter {
             output.write("\r\n")
         }
         if !head.traits.isInterim { settings.edits.write(to: &output) }
-        output.write(HopFields.via(head.traits.version))
+        output.write(HopFieldWriter.via(head.traits.version))
         writeConnection(head, source, fields, settings, &output)
         writeFraming(head, settings, &output)
         output.write("\r\n")
@@ -56,14 +56,14 @@ package enum ResponseHeadWriter {
     @inline(__always)
     private static func goesOn(
         _ field: HeaderField, _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ settings: ReplySettings
+        _ settings: ResponseWriteSettings
     ) -> Bool {
         switch field.known {
         case .unknown, .date, .host, .expect, .http2Settings, .forwardedFor, .forwardedProto, .forwardedHost,
             .forwarded, .maxForwards, .traceparent, .tracestate, .clientCertificateSubject, .realIP, .proxyStatement,
             .imitation:
             !head.connectionNamesFields
-                || !ForwardedFields.connectionNames(field.name, source, fields, count: head.fieldCount)
+                || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
         case .trailer: settings.framing == .chunked && TrailerSection.mayAnnounce(field.value, of: source)
         case .connection, .contentLength, .transferEncoding, .te, .upgrade, .keepAlive, .proxyConnection, .dropped:
             false
@@ -73,7 +73,7 @@ package enum ResponseHeadWriter {
     /// Writes a field of a repaired response, replacing line folding and control characters in its value with spaces
     /// (RFC 9112 section 5.2, RFC 9110 section 5.5).
     private static func writeAnew(
-        _ field: HeaderField, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
+        _ field: HeaderField, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         output.write(field.name, of: source)
         output.write(": ")
@@ -85,7 +85,7 @@ package enum ResponseHeadWriter {
 
     @inline(__always)
     private static func writeStatusLine(
-        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
+        _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         output.write("HTTP/1.1 ")
         output.write(decimal: UInt64(head.traits.status))
@@ -99,11 +99,11 @@ package enum ResponseHeadWriter {
     @inline(__always)
     private static func writeConnection(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
-        _ settings: ReplySettings,
-        _ output: inout HeadOutput
+        _ settings: ResponseWriteSettings,
+        _ output: inout HeadWriter
     ) {
         let upgrades = head.traits.status == 101 || head.traits.status == 426
-        if upgrades { HopFields.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
+        if upgrades { HopFieldWriter.writeUpgrade(source, fields, count: head.fieldCount, to: &output) }
         if head.traits.isInterim, !upgrades { return }
         switch (upgrades, settings.announcesClose, settings.clientVersion) {
         case (true, true, _): output.write("Connection: upgrade, close\r\n")
@@ -117,9 +117,9 @@ package enum ResponseHeadWriter {
     /// Writes the framing field. A response without a body (HEAD, 304) may still carry Content-Length, but a 1xx or 204
     /// response must not (RFC 9110 section 8.6).
     @inline(__always)
-    private static func writeFraming(_ head: ResponseHead, _ settings: ReplySettings, _ output: inout HeadOutput) {
-        guard settings.framing == .none else { return HopFields.writeFraming(settings.framing, to: &output) }
+    private static func writeFraming(_ head: ResponseHead, _ settings: ResponseWriteSettings, _ output: inout HeadWriter) {
+        guard settings.framing == .none else { return HopFieldWriter.writeFraming(settings.framing, to: &output) }
         guard let length = head.contentLength, !head.traits.isInterim, head.traits.status != 204 else { return }
-        HopFields.writeContentLength(length, to: &output)
+        HopFieldWriter.writeContentLength(length, to: &output)
     }
 }

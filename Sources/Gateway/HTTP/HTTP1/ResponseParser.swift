@@ -8,19 +8,19 @@ package enum ResponseParser {
     package static func parse(
         _ message: UnsafeRawBufferPointer, to method: HTTPMethod, fields: borrowing FieldTable,
         progress: inout ParseProgress, limits: HeadLimits = .standard
-    ) -> HeadParse<ResponseHead> {
+    ) -> HeadParseResult<ResponseHead> {
         let bytes = UnsafeRawBufferPointer(rebasing: message.prefix(limits.bytes)).bytes
         guard bytes.byteCount > 0, progress.isWorthwhile(bytes, limits) else { return .incomplete }
-        guard Scan.byte(bytes, 0) == UInt8(ascii: "H") else { return .invalid(.invalidStatusLine) }
-        var state = ResponseHeadState()
-        do throws(ParseStop) {
+        guard ByteScanner.byte(bytes, 0) == UInt8(ascii: "H") else { return .invalid(.invalidStatusLine) }
+        var state = ResponseParserState()
+        do throws(HeadParseError) {
             try state.parseStatusLine(bytes)
             try state.parseFields(bytes, into: fields, limits)
             return .complete(try state.finish(method))
         } catch {
             let outcome = state.stopped(by: error, bytes, limits, &progress)
             guard case .invalid = outcome else { return outcome }
-            return ResponseMender.parse(bytes, to: method, fields: fields, limits, &progress)
+            return LenientResponseParser.parse(bytes, to: method, fields: fields, limits, &progress)
         }
     }
 }
@@ -49,7 +49,7 @@ extension ResponseTraits {
     }
 }
 
-private struct ResponseHeadState {
+private struct ResponseParserState {
     private var lineStart = 0
     private var head = ResponseHead()
     private var framing = FramingFields()
@@ -58,35 +58,35 @@ private struct ResponseHeadState {
     /// Parses `HTTP/1.x code reason`. The space before an empty reason phrase is optional, because many servers omit
     /// it.
     @inline(__always)
-    mutating func parseStatusLine(_ bytes: RawSpan) throws(ParseStop) {
-        head.traits.version = try ProtocolVersion.parse(bytes, at: 0)
-        var index = ProtocolVersion.byteCount
-        guard try Scan.required(bytes, index) == .space else { throw .fault(.invalidStatusLine) }
+    mutating func parseStatusLine(_ bytes: RawSpan) throws(HeadParseError) {
+        head.traits.version = try HTTPVersionParser.parse(bytes, at: 0)
+        var index = HTTPVersionParser.byteCount
+        guard try ByteScanner.required(bytes, index) == .space else { throw .fault(.invalidStatusLine) }
         var status: UInt16 = 0
         for _ in 0..<3 {
             index &+= 1
-            let digit = try Scan.required(bytes, index) &- 0x30
+            let digit = try ByteScanner.required(bytes, index) &- 0x30
             guard digit < 10 else { throw .fault(.invalidStatusCode) }
             status = status &* 10 &+ UInt16(digit)
         }
         guard status >= 100 else { throw .fault(.invalidStatusCode) }
         head.traits.status = status
         index &+= 1
-        let separator = try Scan.required(bytes, index)
+        let separator = try ByteScanner.required(bytes, index)
         if separator == .space { index &+= 1 }
-        let reasonEnd = Scan.valueEnd(bytes, from: index)
+        let reasonEnd = ByteScanner.valueEnd(bytes, from: index)
         guard separator == .space || reasonEnd == index else { throw .fault(.invalidStatusLine) }
         head.reason = ByteSlice(from: index, to: reasonEnd)
-        lineStart = try FieldLine.endOfLine(bytes, at: reasonEnd)
+        lineStart = try FieldLineParser.endOfLine(bytes, at: reasonEnd)
     }
 
     @inline(__always)
     mutating func parseFields(
         _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
-    ) throws(ParseStop) {
+    ) throws(HeadParseError) {
         var count = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
-        while try FieldLine.next(bytes, at: &lineStart, into: &field) {
+        while try FieldLineParser.next(bytes, at: &lineStart, into: &field) {
             guard count < limits.fields else { throw .fault(.tooManyFields) }
             fields[count] = field
             count &+= 1
@@ -105,7 +105,7 @@ private struct ResponseHeadState {
         head.byteCount = lineStart
     }
 
-    mutating func finish(_ method: HTTPMethod) throws(ParseStop) -> ResponseHead {
+    mutating func finish(_ method: HTTPMethod) throws(HeadParseError) -> ResponseHead {
         let isChunked = try framing.isChunked(version: head.traits.version)
         head.setFraming(answering: method, isChunked: isChunked, length: framing.contentLength)
         head.traits.isPersistent = connection.isPersistent(version: head.traits.version)
@@ -116,10 +116,10 @@ private struct ResponseHeadState {
     /// Turns a parser error into a result. An error counts only once its line is complete or the size limit is
     /// exceeded; until then the head is incomplete.
     func stopped(
-        by stop: ParseStop, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout ParseProgress
-    ) -> HeadParse<ResponseHead> {
+        by stop: HeadParseError, _ bytes: RawSpan, _ limits: HeadLimits, _ progress: inout ParseProgress
+    ) -> HeadParseResult<ResponseHead> {
         let hasWholeHead = lineStart > 0 && lineStart == head.byteCount
-        let hasLine = Scan.lineFeed(bytes, from: lineStart, to: bytes.byteCount) != nil
+        let hasLine = ByteScanner.lineFeed(bytes, from: lineStart, to: bytes.byteCount) != nil
         if case .fault(let fault) = stop, hasWholeHead || hasLine { return .invalid(fault) }
         guard bytes.byteCount < limits.bytes else { return .invalid(.headTooLarge) }
         progress.stopped(atLine: lineStart, of: bytes.byteCount, hasStartLine: true)

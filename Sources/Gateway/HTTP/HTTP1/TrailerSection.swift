@@ -16,13 +16,13 @@ struct TrailerSection {
     /// is incomplete.
     static func take(
         _ bytes: UnsafeMutableRawBufferPointer, from start: Int, of sender: BodySender
-    ) throws(HTTPFault) -> TrailerSection? {
+    ) throws(HTTPError) -> TrailerSection? {
         let part = UnsafeMutableRawBufferPointer(rebasing: bytes[start...].prefix(maximumBytes))
         var section = TrailerSection(end: 0, kept: 0..<0)
         var line = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
-        do throws(ParseStop) {
-            while try FieldLine.next(UnsafeRawBufferPointer(part).bytes, at: &line, into: &field) {}
+        do throws(HeadParseError) {
+            while try FieldLineParser.next(UnsafeRawBufferPointer(part).bytes, at: &line, into: &field) {}
             section.end = line
         } catch {
             if case .fault(let fault) = error {
@@ -47,7 +47,7 @@ struct TrailerSection {
         var line = 0
         var field = HeaderField(name: .empty, value: .empty, known: .unknown)
         let source = UnsafeRawBufferPointer(bytes)
-        while line < end, (try? FieldLine.next(source.bytes, at: &line, into: &field)) == true {
+        while line < end, (try? FieldLineParser.next(source.bytes, at: &line, into: &field)) == true {
             if Self.mayFollowBody(field.name, of: source) { keep(field.name.start..<line, in: bytes) }
         }
     }
@@ -58,14 +58,14 @@ struct TrailerSection {
         kept = kept.lowerBound..<kept.upperBound + line.count
     }
 
-    private static func fault(_ fault: HTTPFault) -> HTTPFault {
+    private static func fault(_ fault: HTTPError) -> HTTPError {
         fault == .bareLineFeed || fault == .bareCarriageReturn ? fault : .invalidTrailer
     }
 
     private static func emptyLineEnd(_ bytes: RawSpan, from start: Int) -> Int? {
         var line = start
-        while let lineFeed = Scan.lineFeed(bytes, from: line, to: bytes.byteCount) {
-            let isEmpty = lineFeed == line || lineFeed == line + 1 && Scan.byte(bytes, line) == .carriageReturn
+        while let lineFeed = ByteScanner.lineFeed(bytes, from: line, to: bytes.byteCount) {
+            let isEmpty = lineFeed == line || lineFeed == line + 1 && ByteScanner.byte(bytes, line) == .carriageReturn
             if isEmpty { return lineFeed + 1 }
             line = lineFeed + 1
         }
@@ -75,7 +75,7 @@ struct TrailerSection {
     /// Returns whether a Trailer field announces only fields that would actually be forwarded in the trailer section.
     static func mayAnnounce(_ list: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         var position = list.start
-        while let name = ListElements.next(source.bytes, at: &position, to: list.end) {
+        while let name = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
             if !mayFollowBody(name, of: source) { return false }
         }
         return true

@@ -1,7 +1,7 @@
 /// The connection preface that an HTTP/2 client sends first (RFC 9113 section 3.4). No server accepts it as an HTTP/1.1
 /// request.
 package enum ConnectionPreface {
-    package enum Match: Sendable {
+    package enum PrefaceMatch: Sendable {
         case whole
         /// The bytes so far are a prefix of the preface, and more are needed to decide.
         case beginning
@@ -10,7 +10,7 @@ package enum ConnectionPreface {
 
     package static let text: StaticString = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-    package static func match(_ bytes: UnsafeRawBufferPointer) -> Match {
+    package static func match(_ bytes: UnsafeRawBufferPointer) -> PrefaceMatch {
         let count = min(bytes.count, text.utf8CodeUnitCount)
         guard UnsafeRawBufferPointer(start: text.utf8Start, count: count).elementsEqual(bytes[..<count]) else {
             return .none

@@ -23,7 +23,7 @@ package struct HeadEdits: @unchecked Sendable {
     }
 
     @inline(__always)
-    func write(to output: inout HeadOutput) {
+    func write(to output: inout HeadWriter) {
         for index in 0..<count { output.write(blocks[index]) }
     }
 }

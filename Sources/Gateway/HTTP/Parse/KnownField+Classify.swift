@@ -1,7 +1,7 @@
 extension KnownField {
     /// Classifies a field by its name, which must consist of token characters.
     static func ofName(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        Scan.wordEnd(bytes, from: name.start) < name.end ? imitated(bytes, name) : classify(bytes, name)
+        ByteScanner.wordEnd(bytes, from: name.start) < name.end ? imitated(bytes, name) : classify(bytes, name)
     }
 
     /// Classifies a name that has characters other than letters, digits and hyphens. CGI, and with it WSGI, Rack and
@@ -11,7 +11,7 @@ extension KnownField {
         var text = InlineArray<32, UInt8>(repeating: 0)
         // Truncating is safe, because longer names can only match by prefix.
         let count = min(Int(name.count), text.count)
-        for index in 0..<count { text[index] = Scan.byte(bytes, name.start + index).inVariableName }
+        for index in 0..<count { text[index] = ByteScanner.byte(bytes, name.start + index).inVariableName }
         return classify(text.span.bytes, ByteSlice(offset: 0, count: count)) == .unknown ? .unknown : .imitation
     }
 
@@ -19,69 +19,69 @@ extension KnownField {
     @inline(__always)
     static func classify(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         let known = exact(bytes, name)
-        return known == .unknown && ProxyStatement.matches(bytes, name) ? .proxyStatement : known
+        return known == .unknown && ProxyAssertedField.matches(bytes, name) ? .proxyStatement : known
     }
 
     @inline(__always)
     private static func exact(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
         switch name.count {
-        case 2: Scan.matches(bytes, name, "te") ? .te : .unknown
+        case 2: ByteScanner.matches(bytes, name, "te") ? .te : .unknown
         case 4: fourLetters(bytes, name)
-        case 6: Scan.matches(bytes, name, "expect") ? .expect : .unknown
+        case 6: ByteScanner.matches(bytes, name, "expect") ? .expect : .unknown
         case 7: sevenLetters(bytes, name)
         case 9: nineLetters(bytes, name)
         case 10: tenLetters(bytes, name)
-        case 11: Scan.matches(bytes, name, "traceparent") ? .traceparent : .unknown
-        case 12: Scan.matches(bytes, name, "max-forwards") ? .maxForwards : .unknown
+        case 11: ByteScanner.matches(bytes, name, "traceparent") ? .traceparent : .unknown
+        case 12: ByteScanner.matches(bytes, name, "max-forwards") ? .maxForwards : .unknown
         case 14: fourteenLetters(bytes, name)
-        case 15: Scan.matches(bytes, name, "x-forwarded-for") ? .forwardedFor : .unknown
+        case 15: ByteScanner.matches(bytes, name, "x-forwarded-for") ? .forwardedFor : .unknown
         case 16: sixteenLetters(bytes, name)
         case 17: seventeenLetters(bytes, name)
-        case 28: Scan.matches(bytes, name, "x-client-certificate-subject") ? .clientCertificateSubject : .unknown
+        case 28: ByteScanner.matches(bytes, name, "x-client-certificate-subject") ? .clientCertificateSubject : .unknown
         default: .unknown
         }
     }
 
     @inline(__always)
     private static func fourLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "host") { return .host }
-        return Scan.matches(bytes, name, "date") ? .date : .unknown
+        if ByteScanner.matches(bytes, name, "host") { return .host }
+        return ByteScanner.matches(bytes, name, "date") ? .date : .unknown
     }
 
     @inline(__always)
     private static func sevenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "upgrade") { return .upgrade }
-        return Scan.matches(bytes, name, "trailer") ? .trailer : .unknown
+        if ByteScanner.matches(bytes, name, "upgrade") { return .upgrade }
+        return ByteScanner.matches(bytes, name, "trailer") ? .trailer : .unknown
     }
 
     @inline(__always)
     private static func nineLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "forwarded") { return .forwarded }
-        return Scan.matches(bytes, name, "x-real-ip") ? .realIP : .unknown
+        if ByteScanner.matches(bytes, name, "forwarded") { return .forwarded }
+        return ByteScanner.matches(bytes, name, "x-real-ip") ? .realIP : .unknown
     }
 
     @inline(__always)
     private static func tenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "connection") { return .connection }
-        if Scan.matches(bytes, name, "keep-alive") { return .keepAlive }
-        return Scan.matches(bytes, name, "tracestate") ? .tracestate : .unknown
+        if ByteScanner.matches(bytes, name, "connection") { return .connection }
+        if ByteScanner.matches(bytes, name, "keep-alive") { return .keepAlive }
+        return ByteScanner.matches(bytes, name, "tracestate") ? .tracestate : .unknown
     }
 
     @inline(__always)
     private static func fourteenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "content-length") { return .contentLength }
-        return Scan.matches(bytes, name, "http2-settings") ? .http2Settings : .unknown
+        if ByteScanner.matches(bytes, name, "content-length") { return .contentLength }
+        return ByteScanner.matches(bytes, name, "http2-settings") ? .http2Settings : .unknown
     }
 
     @inline(__always)
     private static func sixteenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "proxy-connection") { return .proxyConnection }
-        return Scan.matches(bytes, name, "x-forwarded-host") ? .forwardedHost : .unknown
+        if ByteScanner.matches(bytes, name, "proxy-connection") { return .proxyConnection }
+        return ByteScanner.matches(bytes, name, "x-forwarded-host") ? .forwardedHost : .unknown
     }
 
     @inline(__always)
     private static func seventeenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> KnownField {
-        if Scan.matches(bytes, name, "transfer-encoding") { return .transferEncoding }
-        return Scan.matches(bytes, name, "x-forwarded-proto") ? .forwardedProto : .unknown
+        if ByteScanner.matches(bytes, name, "transfer-encoding") { return .transferEncoding }
+        return ByteScanner.matches(bytes, name, "x-forwarded-proto") ? .forwardedProto : .unknown
     }
 }

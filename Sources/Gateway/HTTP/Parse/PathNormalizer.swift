@@ -18,8 +18,8 @@ enum PathNormalizer {
     /// the start of `normalized`. Returns the shortened path and the length of the normalized path.
     static func normalize(
         _ buffer: UnsafeMutableRawBufferPointer, _ slice: ByteSlice, into normal: UnsafeMutableRawBufferPointer
-    ) throws(ParseStop) -> (path: ByteSlice, normalBytes: Int) {
-        var output = Output(path: buffer, start: slice.start, normal: normal)
+    ) throws(HeadParseError) -> (path: ByteSlice, normalBytes: Int) {
+        var output = NormalizedPathWriter(path: buffer, start: slice.start, normal: normal)
         var read = slice.start + 1
         while read < slice.end {
             let byte = buffer[read]
@@ -61,7 +61,7 @@ enum PathNormalizer {
 
     /// Builds the forwarded path and the normalized path side by side, one segment at a time. Encoded slashes and
     /// backslashes divide a segment into subsegments.
-    private struct Output {
+    private struct NormalizedPathWriter {
         let path: UnsafeMutableRawBufferPointer
         let start: Int
         let normal: UnsafeMutableRawBufferPointer
@@ -89,7 +89,7 @@ enum PathNormalizer {
         }
 
         /// Appends a byte to the normalized path, percent-encoding it if necessary.
-        mutating func append(_ byte: UInt8) throws(ParseStop) {
+        mutating func append(_ byte: UInt8) throws(HeadParseError) {
             guard ByteSet.normalPath.contains(byte) else {
                 appendNormal(.percent)
                 appendNormal((byte >> 4).hexadecimalDigit)
@@ -99,7 +99,7 @@ enum PathNormalizer {
             appendNormal(byte)
         }
 
-        mutating func append(encoded byte: UInt8) throws(ParseStop) {
+        mutating func append(encoded byte: UInt8) throws(HeadParseError) {
             guard byte != 0 else { throw .fault(.invalidPath) }
             let isSeparator = byte == .slash || byte == .backslash
             if isSeparator { try endPiece(encodedSeparator: true) }
@@ -112,7 +112,7 @@ enum PathNormalizer {
             normalEnd += 1
         }
 
-        mutating func endPiece(encodedSeparator: Bool) throws(ParseStop) {
+        mutating func endPiece(encodedSeparator: Bool) throws(HeadParseError) {
             if encodedSeparator || pieceFollowsEncoded, dots(from: pieceStart) != .none {
                 throw .fault(.invalidPath)
             }
@@ -151,9 +151,9 @@ enum PathNormalizer {
             while normal[normalEnd - 1] != .slash { normalEnd -= 1 }
         }
 
-        private enum Dots { case none, one, two }
+        private enum DotSegmentKind { case none, one, two }
 
-        private func dots(from start: Int) -> Dots {
+        private func dots(from start: Int) -> DotSegmentKind {
             switch normalEnd - start {
             case 1: normal[start] == .period ? .one : .none
             case 2: normal[start] == .period && normal[start + 1] == .period ? .two : .none

@@ -13,9 +13,9 @@ struct RequestTarget {
 
     /// Parses the request target at `position` and advances to the space after it.
     @inline(__always)
-    static func parse(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) -> RequestTarget {
+    static func parse(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) -> RequestTarget {
         var target = RequestTarget()
-        switch try Scan.required(bytes, position) {
+        switch try ByteScanner.required(bytes, position) {
         case .slash:
             try target.parsePath(bytes, at: &position)
         case 0x2a:
@@ -26,21 +26,21 @@ struct RequestTarget {
         default:
             try target.parseAbsolute(bytes, at: &position)
         }
-        let end = try Scan.required(bytes, position)
+        let end = try ByteScanner.required(bytes, position)
         guard end == .space else { throw .fault(fault(of: end)) }
         return target
     }
 
     @inline(__always)
-    private mutating func parsePath(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) {
+    private mutating func parsePath(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
         let start = position
         var index = start
         while true {
-            index = Scan.wordEnd(bytes, from: index)
-            let byte = try Scan.required(bytes, index)
+            index = ByteScanner.wordEnd(bytes, from: index)
+            let byte = try ByteScanner.required(bytes, index)
             switch byte {
             case .slash, .period:
-                if index > start, Scan.byte(bytes, index &- 1) == .slash { needsNormalizing = true }
+                if index > start, ByteScanner.byte(bytes, index &- 1) == .slash { needsNormalizing = true }
             case .percent:
                 needsNormalizing = true
             case .questionMark, .space:
@@ -54,7 +54,7 @@ struct RequestTarget {
         }
     }
 
-    private mutating func takeUnusual(_ byte: UInt8) throws(ParseStop) {
+    private mutating func takeUnusual(_ byte: UInt8) throws(HeadParseError) {
         guard ByteSet.path.contains(byte) || byte >= 0x80 else { throw .fault(Self.fault(of: byte)) }
         needsNormalizing = true
         hasHighBytes = hasHighBytes || byte >= 0x80
@@ -62,13 +62,13 @@ struct RequestTarget {
 
     /// Parses the query. The parser does not interpret it, so non-ASCII bytes may be in any encoding.
     @inline(__always)
-    private mutating func parseQuery(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) {
+    private mutating func parseQuery(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
         let start = position &+ 1
-        var index = Scan.wordEnd(bytes, from: start)
+        var index = ByteScanner.wordEnd(bytes, from: start)
         while true {
-            let byte = try Scan.required(bytes, index)
+            let byte = try ByteScanner.required(bytes, index)
             guard ByteSet.query.contains(byte) || byte >= 0x80 else { break }
-            index = Scan.wordEnd(bytes, from: index &+ 1)
+            index = ByteScanner.wordEnd(bytes, from: index &+ 1)
         }
         hasQuery = true
         query = ByteSlice(from: start, to: index)
@@ -77,11 +77,11 @@ struct RequestTarget {
 
     /// Parses `http://authority[/path][?query]`. If the path is missing, the second slash before the authority serves
     /// as the path `/`.
-    private mutating func parseAbsolute(_ bytes: RawSpan, at position: inout Int) throws(ParseStop) {
-        let schemeEnd = Scan.wordEnd(bytes, from: position)
-        let byte = try Scan.required(bytes, schemeEnd)
+    private mutating func parseAbsolute(_ bytes: RawSpan, at position: inout Int) throws(HeadParseError) {
+        let schemeEnd = ByteScanner.wordEnd(bytes, from: position)
+        let byte = try ByteScanner.required(bytes, schemeEnd)
         let scheme = ByteSlice(from: position, to: schemeEnd)
-        guard Scan.matches(bytes, scheme, "http") || Scan.matches(bytes, scheme, "https") else {
+        guard ByteScanner.matches(bytes, scheme, "http") || ByteScanner.matches(bytes, scheme, "https") else {
             throw .fault(Self.fault(of: byte))
         }
         guard byte == .colon else { throw .fault(Self.fault(of: byte)) }
@@ -89,11 +89,11 @@ struct RequestTarget {
         try Self.expectSlash(bytes, at: schemeEnd + 2)
         let start = schemeEnd + 3
         var end = start
-        var next = try Scan.required(bytes, end)
+        var next = try ByteScanner.required(bytes, end)
         while next != .slash, next != .questionMark, next != .space {
             guard next > 0x20, next < 0x7f else { throw .fault(Self.fault(of: next)) }
             end += 1
-            next = try Scan.required(bytes, end)
+            next = try ByteScanner.required(bytes, end)
         }
         isAbsolute = true
         authority = ByteSlice(from: start, to: end)
@@ -109,12 +109,12 @@ struct RequestTarget {
         path = ByteSlice(offset: start - 1, count: 1)
     }
 
-    private static func expectSlash(_ bytes: RawSpan, at index: Int) throws(ParseStop) {
-        let byte = try Scan.required(bytes, index)
+    private static func expectSlash(_ bytes: RawSpan, at index: Int) throws(HeadParseError) {
+        let byte = try ByteScanner.required(bytes, index)
         guard byte == .slash else { throw .fault(fault(of: byte)) }
     }
 
-    private static func fault(of byte: UInt8) -> HTTPFault {
+    private static func fault(of byte: UInt8) -> HTTPError {
         switch byte {
         case 0: .nulByte
         case .carriageReturn, .lineFeed, .space, .horizontalTab: .invalidRequestLine

@@ -17,14 +17,14 @@ package struct ProxyHeader: Equatable, Sendable {
     }
 }
 
-package enum ProxyHeaderParse: Equatable, Sendable {
+package enum ProxyHeaderParseResult: Equatable, Sendable {
     case complete(ProxyHeader)
     case incomplete
-    case invalid(ProxyHeaderFault)
+    case invalid(ProxyHeaderError)
 }
 
 /// The reason why a connection that must start with a PROXY header was rejected.
-package enum ProxyHeaderFault: Int, Hashable, Sendable, CaseIterable {
+package enum ProxyHeaderError: Int, Hashable, Sendable, CaseIterable {
     /// The peer's address is not allowed to send PROXY headers.
     case untrustedSource
     /// The connection starts with something other than a PROXY header.

@@ -10,8 +10,8 @@ package enum ProxyHeaderParser {
     /// length (section 2.2 of the PROXY protocol specification).
     private static let fixedBytes = 16
 
-    package static func parse(_ bytes: RawSpan) -> ProxyHeaderParse {
-        switch bytes.isEmpty ? 0 : Scan.byte(bytes, 0) {
+    package static func parse(_ bytes: RawSpan) -> ProxyHeaderParseResult {
+        switch bytes.isEmpty ? 0 : ByteScanner.byte(bytes, 0) {
         case 0 where bytes.isEmpty: .incomplete
         case UInt8(ascii: "P"): begins(bytes, with: "PROXY ") { line(bytes) }
         default: begins(bytes, with: "\r\n\r\n\0\r\nQUIT\n") { binary(bytes) }
@@ -19,10 +19,10 @@ package enum ProxyHeaderParser {
     }
 
     private static func begins(
-        _ bytes: RawSpan, with signature: StaticString, _ parse: () -> ProxyHeaderParse
-    ) -> ProxyHeaderParse {
+        _ bytes: RawSpan, with signature: StaticString, _ parse: () -> ProxyHeaderParseResult
+    ) -> ProxyHeaderParseResult {
         let count = min(bytes.byteCount, signature.utf8CodeUnitCount)
-        for index in 0..<count where Scan.byte(bytes, index) != signature.utf8Start[index] {
+        for index in 0..<count where ByteScanner.byte(bytes, index) != signature.utf8Start[index] {
             return .invalid(.missing)
         }
         return count < signature.utf8CodeUnitCount ? .incomplete : parse()
@@ -30,17 +30,17 @@ package enum ProxyHeaderParser {
 
     // A version 1 header is one line, such as `PROXY TCP4 192.0.2.7 203.0.113.1 49152 443` followed by CRLF.
 
-    private static func line(_ bytes: RawSpan) -> ProxyHeaderParse {
+    private static func line(_ bytes: RawSpan) -> ProxyHeaderParseResult {
         var end = 6
         let limit = min(bytes.byteCount, longestLine - 1)
-        while end < limit, Scan.byte(bytes, end) != .carriageReturn {
-            if Scan.byte(bytes, end) == .lineFeed { return .invalid(.malformed) }
+        while end < limit, ByteScanner.byte(bytes, end) != .carriageReturn {
+            if ByteScanner.byte(bytes, end) == .lineFeed { return .invalid(.malformed) }
             end += 1
         }
         if end + 1 >= bytes.byteCount, end < longestLine - 1 { return .incomplete }
         guard end < longestLine - 1 else { return .invalid(.tooLong) }
-        guard Scan.byte(bytes, end + 1) == .lineFeed else { return .invalid(.malformed) }
-        var words = Words(position: 6, end: end)
+        guard ByteScanner.byte(bytes, end + 1) == .lineFeed else { return .invalid(.malformed) }
+        var words = SpaceSeparatedTokenizer(position: 6, end: end)
         guard let family = words.next(bytes) else { return .invalid(.malformed) }
         // After UNKNOWN, the specification requires the rest of the line to be ignored.
         if isEqual(bytes, family, "UNKNOWN") { return .complete(ProxyHeader(byteCount: end + 2, client: nil)) }
@@ -52,8 +52,8 @@ package enum ProxyHeaderParser {
         } else {
             return .invalid(.malformed)
         }
-        guard let source = words.next(bytes), let client = NumericAddress.parse(bytes, source, kind),
-            let destination = words.next(bytes), NumericAddress.parse(bytes, destination, kind) != nil,
+        guard let source = words.next(bytes), let client = IPAddressParser.parse(bytes, source, kind),
+            let destination = words.next(bytes), IPAddressParser.parse(bytes, destination, kind) != nil,
             let port = words.next(bytes).flatMap({ number(bytes, $0) }),
             words.next(bytes).flatMap({ number(bytes, $0) }) != nil, words.areAllRead
         else { return .invalid(.malformed) }
@@ -62,17 +62,17 @@ package enum ProxyHeaderParser {
 
     private static func isEqual(_ bytes: RawSpan, _ slice: ByteSlice, _ text: StaticString) -> Bool {
         guard slice.range.count == text.utf8CodeUnitCount else { return false }
-        return slice.range.allSatisfy { Scan.byte(bytes, $0) == text.utf8Start[$0 - slice.start] }
+        return slice.range.allSatisfy { ByteScanner.byte(bytes, $0) == text.utf8Start[$0 - slice.start] }
     }
 
     /// Parses a decimal port number. Leading zeros are invalid.
     private static func number(_ bytes: RawSpan, _ slice: ByteSlice) -> UInt16? {
-        guard slice.count <= 5, slice.count == 1 || Scan.byte(bytes, slice.start) != UInt8(ascii: "0") else {
+        guard slice.count <= 5, slice.count == 1 || ByteScanner.byte(bytes, slice.start) != UInt8(ascii: "0") else {
             return nil
         }
         var value = 0
         for index in slice.range {
-            let digit = Scan.byte(bytes, index) &- UInt8(ascii: "0")
+            let digit = ByteScanner.byte(bytes, index) &- UInt8(ascii: "0")
             guard digit <= 9 else { return nil }
             value = value * 10 + Int(digit)
         }
@@ -80,11 +80,11 @@ package enum ProxyHeaderParser {
     }
 
 
-    private static func binary(_ bytes: RawSpan) -> ProxyHeaderParse {
+    private static func binary(_ bytes: RawSpan) -> ProxyHeaderParseResult {
         guard bytes.byteCount >= fixedBytes else { return .incomplete }
-        let (version, command) = (Scan.byte(bytes, 12) >> 4, Scan.byte(bytes, 12) & 15)
-        let (family, transport) = (Scan.byte(bytes, 13) >> 4, Scan.byte(bytes, 13) & 15)
-        let length = Int(Scan.byte(bytes, 14)) << 8 | Int(Scan.byte(bytes, 15))
+        let (version, command) = (ByteScanner.byte(bytes, 12) >> 4, ByteScanner.byte(bytes, 12) & 15)
+        let (family, transport) = (ByteScanner.byte(bytes, 13) >> 4, ByteScanner.byte(bytes, 13) & 15)
+        let length = Int(ByteScanner.byte(bytes, 14)) << 8 | Int(ByteScanner.byte(bytes, 15))
         guard version == 2, command <= 1 else { return .invalid(.malformed) }
         let isOwn = command == 0
         guard isOwn || (family <= 3 && transport <= 2 && length >= addressBytes(family)) else {
@@ -123,19 +123,19 @@ package enum ProxyHeaderParser {
     }
 
     private static func bigEndian(_ bytes: RawSpan, _ start: Int, count: Int) -> UInt64 {
-        (start..<start + count).reduce(0) { $0 << 8 | UInt64(Scan.byte(bytes, $1)) }
+        (start..<start + count).reduce(0) { $0 << 8 | UInt64(ByteScanner.byte(bytes, $1)) }
     }
 }
 
 /// Splits a line into tokens that are separated by exactly one space.
-private struct Words {
+private struct SpaceSeparatedTokenizer {
     var position: Int
     let end: Int
 
     /// Returns the next token, or nil if that token is empty or none is left.
     mutating func next(_ bytes: RawSpan) -> ByteSlice? {
         let start = position
-        while position < end, Scan.byte(bytes, position) != .space { position += 1 }
+        while position < end, ByteScanner.byte(bytes, position) != .space { position += 1 }
         let word = ByteSlice(from: min(start, end), to: min(position, end))
         // Advance even past the last token, so that `isAtEnd` is false if the line has a trailing space.
         position += 1

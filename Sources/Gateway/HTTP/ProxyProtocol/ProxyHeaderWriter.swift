@@ -12,7 +12,7 @@ package enum ProxyHeaderWriter {
         into target: UnsafeMutableRawBufferPointer
     ) -> Int {
         precondition(target.count >= longest, "the buffer must hold the largest PROXY header")
-        var output = HeadOutput(target)
+        var output = HeadWriter(target)
         // Both addresses must have the same family, so a mixed pair is written as IPv6 with an IPv4-mapped address.
         let isIPv4 = client.ip.isIPv4 && server.ip.isIPv4
         switch version {
@@ -32,7 +32,7 @@ package enum ProxyHeaderWriter {
     }
 
     private static func writeLine(
-        _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadOutput
+        _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadWriter
     ) {
         output.write(isIPv4 ? "PROXY TCP4 " : "PROXY TCP6 ")
         writeText(client.ip, isIPv4, &output)
@@ -43,14 +43,14 @@ package enum ProxyHeaderWriter {
         output.write("\r\n")
     }
 
-    private static func writeText(_ address: IPAddress, _ isIPv4: Bool, _ output: inout HeadOutput) {
+    private static func writeText(_ address: IPAddress, _ isIPv4: Bool, _ output: inout HeadWriter) {
         if address.isIPv4, !isIPv4 { output.write("::ffff:") }
         output.write(address)
         output.write(.space)
     }
 
     private static func writeBinary(
-        _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadOutput
+        _ client: SocketAddress, _ server: SocketAddress, _ isIPv4: Bool, _ output: inout HeadWriter
     ) {
         output.write("\r\n\r\n\0\r\nQUIT\n")
         // 0x21 means version 2 with the PROXY command. The next byte selects TCP over IPv4 or over IPv6.
@@ -63,14 +63,14 @@ package enum ProxyHeaderWriter {
         output.write(bigEndian: server.port)
     }
 
-    private static func writeBytes(_ address: IPAddress, _ isIPv4: Bool, _ output: inout HeadOutput) {
+    private static func writeBytes(_ address: IPAddress, _ isIPv4: Bool, _ output: inout HeadWriter) {
         if isIPv4 { return output.write(bigEndian: address.v4) }
         output.write(bigEndian: address.high)
         output.write(bigEndian: address.low)
     }
 }
 
-extension HeadOutput {
+extension HeadWriter {
     fileprivate mutating func write(bigEndian value: some FixedWidthInteger) {
         withUnsafeBytes(of: value.bigEndian) { write($0) }
     }

@@ -2,27 +2,27 @@ import Posix
 
 /// The request ID and the W3C trace context that are sent to the backend with a request.
 package struct RequestTrace {
-    package enum Identity: Equatable {
+    package enum RequestIDSource: Equatable {
         /// Request IDs are disabled, so the client's field is forwarded like any other.
         case untouched
         /// The client's request ID is forwarded.
         case kept(ByteSlice)
         /// A newly generated ID replaces any request ID that the client sent.
-        case made(TraceNumber)
+        case made(TraceID)
     }
 
     /// Where the forwarded W3C trace context (https://www.w3.org/TR/trace-context/) comes from.
-    package enum Context {
+    package enum TraceContextSource {
         /// Neither `traceparent` nor `tracestate` is forwarded.
         case none
         /// `traceparent` and `tracestate` are forwarded unchanged. The slice is the trace ID.
         case passed(ByteSlice)
         /// The gateway starts a new trace, whose first span is the request to the backend.
-        case made(trace: TraceNumber, span: UInt64, isSampled: Bool)
+        case made(trace: TraceID, span: UInt64, isSampled: Bool)
     }
 
-    package var identity: Identity
-    package var context: Context
+    package var identity: RequestIDSource
+    package var context: TraceContextSource
     /// The name of the request ID field, or nil if request IDs are disabled.
     var field: RequestIDField?
     var addsVia = false
@@ -37,7 +37,7 @@ package struct RequestTrace {
     static func decide(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         _ settings: TracingRules,
-        isTrusted: Bool, _ random: inout TraceRandom
+        isTrusted: Bool, _ random: inout TraceIDGenerator
     ) -> RequestTrace {
         let identity = identity(head, source, fields, settings, isTrusted, &random)
         return RequestTrace(
@@ -48,8 +48,8 @@ package struct RequestTrace {
     @inline(__always)
     private static func identity(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
-        _ isTrusted: Bool, _ random: inout TraceRandom
-    ) -> Identity {
+        _ isTrusted: Bool, _ random: inout TraceIDGenerator
+    ) -> RequestIDSource {
         switch settings.requestID {
         case .off: return .untouched
         case .create where !isTrusted: break
@@ -62,18 +62,18 @@ package struct RequestTrace {
     @inline(__always)
     private static func context(
         _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, _ settings: TracingRules,
-        _ isTrusted: Bool, _ identity: Identity, _ random: inout TraceRandom
-    ) -> Context {
+        _ isTrusted: Bool, _ identity: RequestIDSource, _ random: inout TraceIDGenerator
+    ) -> TraceContextSource {
         let believes: Bool
         switch settings.traceparent {
         case .pass, .create: believes = true
         case .restart: believes = isTrusted
         }
-        if believes, head.hasTraceFields, let trace = TraceParent.find(head, source, fields) { return .passed(trace) }
+        if believes, head.hasTraceFields, let trace = TraceparentParser.find(head, source, fields) { return .passed(trace) }
         switch settings.traceparent {
         case .pass: return .none
         case .create, .restart:
-            var number = TraceNumber(high: 0, low: 0)
+            var number = TraceID(high: 0, low: 0)
             // Reuse the request ID as the trace ID, so that one value finds the request in all logs.
             if case .made(let made) = identity { number = made } else { number = random.number() }
             return .made(trace: number, span: random.span(), isSampled: random.draws(percent: settings.sampledPercent))
@@ -101,7 +101,7 @@ package struct RequestTrace {
 
     /// Writes the request ID and `traceparent` fields if the gateway generated them.
     @inline(__always)
-    func write(to output: inout HeadOutput) {
+    func write(to output: inout HeadWriter) {
         if case .made(let number) = identity, let field {
             output.write(field.line)
             output.write(number)
@@ -118,7 +118,7 @@ package struct RequestTrace {
 }
 
 /// A non-zero 128-bit trace ID or request ID, which is written as 32 hexadecimal digits.
-package struct TraceNumber: Equatable, Sendable {
+package struct TraceID: Equatable, Sendable {
     package var high: UInt64
     package var low: UInt64
 
@@ -130,7 +130,7 @@ package struct TraceNumber: Equatable, Sendable {
 
 /// Generates a worker's trace IDs and span IDs. It uses two random generators so that an ID has 128 random bits. The
 /// IDs are unique, but not secret.
-struct TraceRandom {
+struct TraceIDGenerator {
     private var high: RandomSource
     private var low: RandomSource
 
@@ -140,10 +140,10 @@ struct TraceRandom {
     }
 
     @inline(__always)
-    mutating func number() -> TraceNumber {
+    mutating func number() -> TraceID {
         let high = high.next()
         let low = low.next()
-        return TraceNumber(high: high, low: high | low == 0 ? 1 : low)
+        return TraceID(high: high, low: high | low == 0 ? 1 : low)
     }
 
     /// Returns a random span ID, which is never zero.

@@ -1,7 +1,7 @@
 /// Configures the request ID that identifies a request in all logs, and the handling of W3C Trace Context.
 package struct TracingPolicy: Equatable, Sendable {
     /// How requests get their ID. The raw value is the name in configuration files.
-    package enum RequestID: String, Hashable, Sendable, CaseIterable {
+    package enum RequestIDMode: String, Hashable, Sendable, CaseIterable {
         /// Every request gets a new ID, except that trusted proxies may supply their own.
         case create
         /// Any client may supply a request ID. Requests without one get a new ID.
@@ -11,7 +11,7 @@ package struct TracingPolicy: Equatable, Sendable {
     }
 
     /// How the `traceparent` field is handled. The raw value is the name in configuration files.
-    package enum Traceparent: String, Hashable, Sendable, CaseIterable {
+    package enum TraceparentMode: String, Hashable, Sendable, CaseIterable {
         /// A valid `traceparent` is forwarded together with `tracestate`, and an invalid one is dropped.
         case pass
         /// A valid `traceparent` is forwarded, and a request without one starts a new trace.
@@ -20,10 +20,10 @@ package struct TracingPolicy: Equatable, Sendable {
         case restart
     }
 
-    package var requestID: RequestID
+    package var requestID: RequestIDMode
     /// The name of the request ID field: a token of 1 to 64 characters that the gateway does not use for anything else.
     package var requestIDField: String
-    package var traceparent: Traceparent
+    package var traceparent: TraceparentMode
     /// The percentage of new traces that are flagged as sampled, from 0 to 100.
     package var sampledPercent: Int
     /// True if requests to backends get a Via field (RFC 9110 section 7.6.3). Many servers disable compression when
@@ -31,7 +31,7 @@ package struct TracingPolicy: Equatable, Sendable {
     package var addsVia: Bool
 
     package init(
-        requestID: RequestID = .create, requestIDField: String = "X-Request-Id", traceparent: Traceparent = .pass,
+        requestID: RequestIDMode = .create, requestIDField: String = "X-Request-Id", traceparent: TraceparentMode = .pass,
         sampledPercent: Int = 100, addsVia: Bool = false
     ) {
         self.requestID = requestID

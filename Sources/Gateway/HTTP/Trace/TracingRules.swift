@@ -1,8 +1,8 @@
 /// A `TracingPolicy` compiled for the workers into unmanaged memory, which the containing `RoutingTable` owns.
 struct TracingRules {
-    let requestID: TracingPolicy.RequestID
+    let requestID: TracingPolicy.RequestIDMode
     let field: RequestIDField
-    let traceparent: TracingPolicy.Traceparent
+    let traceparent: TracingPolicy.TraceparentMode
     let sampledPercent: UInt32
     let addsVia: Bool
 
@@ -56,8 +56,8 @@ struct RequestIDField {
             }
             let isNamed =
                 head.connectionNamesFields
-                && ForwardedFields.connectionNames(field.name, source, fields, count: head.fieldCount)
-            guard given == nil, !isNamed, Scan.wordEnd(source.bytes, from: field.name.start) >= field.name.end,
+                && FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+            guard given == nil, !isNamed, ByteScanner.wordEnd(source.bytes, from: field.name.start) >= field.name.end,
                 1...RequestIDField.longestID ~= Int(field.value.count),
                 field.value.range.allSatisfy({ source[$0] &- 0x21 < 0x5e })
             else { return nil }

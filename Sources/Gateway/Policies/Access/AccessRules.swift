@@ -12,17 +12,17 @@ struct AccessRules {
     /// Consumer names, and groups as `group:NAME`. An empty list allows every consumer.
     private let allowed: UnsafeBufferPointer<UnsafeRawBufferPointer>
     /// The header fields from which backends learn the consumer's identity. Clients must not be able to set them.
-    let statements: FieldNames
+    let statements: FieldNameSet
     /// Whether API keys are accepted in the conventional fields: `apikey`, `X-API-Key` and `Authorization: Bearer`.
     private let takesKeys: Bool
     /// The names of additional header fields that carry API keys, as configured by the route's auth providers.
     private let keyFields: UnsafeBufferPointer<UnsafeRawBufferPointer>
     let takesPasswords: Bool
     /// The route's JWT issuers. The references are unretained because the routing table keeps the issuers alive.
-    let issuers: UnsafeBufferPointer<Unmanaged<TokenIssuer>>
+    let issuers: UnsafeBufferPointer<Unmanaged<JWTIssuer>>
     private let epochs: UnsafeBufferPointer<UnsafeMutablePointer<Atomic<UInt64>>>
     /// The external authentication server that decides if no other credential identifies the client.
-    let forward: UnsafePointer<ForwardRules>?
+    let forward: UnsafePointer<ForwardAuthRules>?
     /// The complete `WWW-Authenticate` field lines for a 401 response.
     let challenge: UnsafeRawBufferPointer
     /// The `WWW-Authenticate` field lines for a client that presented an invalid bearer token (RFC 6750 section 3).
@@ -33,26 +33,26 @@ struct AccessRules {
     ///   - issuers: The JWT issuers, by auth provider name.
     ///   - forwardTarget: The index of the forward-auth upstream in `RoutingTable.targets`.
     init(
-        _ behavior: RouteBehavior, _ providers: [AuthProvider], _ issuers: [String: TokenIssuer],
-        forwardTarget: Int32, in memory: PlanMemory
+        _ behavior: RouteBehavior, _ providers: [AuthProvider], _ issuers: [String: JWTIssuer],
+        forwardTarget: Int32, in memory: MemoryArena
     ) {
         allowed = memory.copy(behavior.consumers.map { memory.copy($0) })
         takesKeys = behavior.auth.contains(.key)
         takesPasswords = behavior.auth.contains(.basic)
         let own = providers.filter { behavior.auth.contains(.provider($0.name)) }
         var headers: [String] = []
-        var forward: UnsafePointer<ForwardRules>?
+        var forward: UnsafePointer<ForwardAuthRules>?
         for provider in own {
             switch provider.kind {
             case .key(let header): headers.append(header)
             case .token: break
             case .forward(let settings):
                 forward = memory.copy(
-                    ForwardRules(settings, name: provider.name, target: forwardTarget, in: memory))
+                    ForwardAuthRules(settings, name: provider.name, target: forwardTarget, in: memory))
             }
         }
         self.forward = forward
-        statements = FieldNames(
+        statements = FieldNameSet(
             Self.consumerHeaders + own.flatMap(\.identityHeaders) + behavior.foreignIdentityHeaders(of: providers),
             in: memory)
         keyFields = memory.copy(headers.map { memory.copy($0) })
@@ -80,7 +80,7 @@ struct AccessRules {
     ) -> (field: Int, text: UnsafeRawBufferPointer)? {
         for index in 0..<head.fieldCount where source.equals(fields[index].name, "authorization") {
             guard let text = source.credentials(in: fields[index].value, behind: "bearer "),
-                1...SignedToken.longest ~= text.count
+                1...JWT.longest ~= text.count
             else { continue }
             return (index, text)
         }
@@ -96,7 +96,7 @@ struct AccessRules {
     func consumer(
         of head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
         among consumers: ConsumerIndex
-    ) -> UnsafePointer<KnownConsumer>? {
+    ) -> UnsafePointer<CompiledConsumer>? {
         guard takesKeys || !keyFields.isEmpty else { return nil }
         var keys = 0
         for index in 0..<head.fieldCount {
@@ -124,7 +124,7 @@ struct AccessRules {
         }
     }
 
-    func admit(_ consumer: UnsafePointer<KnownConsumer>) -> Bool {
+    func admit(_ consumer: UnsafePointer<CompiledConsumer>) -> Bool {
         if allowed.isEmpty { return true }
         return allowed.contains { one in
             one.isExactly(consumer.pointee.name) || consumer.pointee.groups.contains { one.isExactly($0) }
@@ -134,7 +134,7 @@ struct AccessRules {
     /// Adds the fields that tell the backend who the consumer is, and drops any that the client sent, in whatever
     /// spelling.
     func introduce(
-        _ consumer: UnsafePointer<KnownConsumer>, of head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ consumer: UnsafePointer<CompiledConsumer>, of head: RequestHead, _ source: UnsafeRawBufferPointer,
         _ fields: borrowing FieldTable, to edits: inout RequestEdits
     ) {
         statements.drop(from: fields, count: head.fieldCount, of: source)

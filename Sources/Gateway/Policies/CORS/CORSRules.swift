@@ -2,7 +2,7 @@ import Posix
 
 /// The compiled form of a route's `CORSPolicy`, which writes the CORS fields of responses.
 struct CORSRules {
-    private struct Origin {
+    private struct OriginPattern {
         var scheme: UnsafeRawBufferPointer
         /// The part of the pattern after the wildcard, or the whole origin if there is no wildcard.
         var end: UnsafeRawBufferPointer
@@ -20,7 +20,7 @@ struct CORSRules {
     }
 
     /// The allowed origins, or nil if any origin is allowed.
-    private let origins: UnsafeBufferPointer<Origin>?
+    private let origins: UnsafeBufferPointer<OriginPattern>?
     private let methods: UnsafeRawBufferPointer?
     private let headers: UnsafeRawBufferPointer?
     /// The complete `Access-Control-Allow-Credentials` field line, or empty if credentials are not allowed.
@@ -28,18 +28,18 @@ struct CORSRules {
     private let exposed: UnsafeRawBufferPointer
     private let maximumAge: UnsafeRawBufferPointer
     /// The CORS response fields that the gateway sets itself and therefore strips from backend responses.
-    private let replaced: FieldNames
+    private let replaced: FieldNameSet
 
-    init(_ policy: CORSPolicy, in memory: PlanMemory) {
+    init(_ policy: CORSPolicy, in memory: MemoryArena) {
         switch policy.origins {
         case .any: origins = nil
         case .these(let origins):
             self.origins = memory.copy(
                 origins.map { origin in
                     switch origin {
-                    case .exact(let text): Origin(scheme: .empty, end: memory.copy(text), isWildcard: false)
+                    case .exact(let text): OriginPattern(scheme: .empty, end: memory.copy(text), isWildcard: false)
                     case .wildcard(let scheme, let suffix):
-                        Origin(scheme: memory.copy(scheme), end: memory.copy(suffix), isWildcard: true)
+                        OriginPattern(scheme: memory.copy(scheme), end: memory.copy(suffix), isWildcard: true)
                     }
                 })
         }
@@ -51,7 +51,7 @@ struct CORSRules {
             ? .empty
             : memory.copy("Access-Control-Expose-Headers: \(policy.exposedHeaders.joined(separator: ", "))\r\n")
         maximumAge = memory.copy("Access-Control-Max-Age: \(Int(policy.maximumAge.seconds))\r\n")
-        replaced = FieldNames(
+        replaced = FieldNameSet(
             ["origin", "credentials", "methods", "headers"].map { "Access-Control-Allow-\($0)" } + [
                 "Access-Control-Expose-Headers", "Access-Control-Max-Age",
             ], in: memory)
@@ -64,7 +64,7 @@ struct CORSRules {
 
     /// Writes the CORS fields that every response needs. Error responses need them too, or the browser hides the error
     /// from the page.
-    func write(to origin: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
+    func write(to origin: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         writeOrigin(origin, &output)
         if !origin.isEmpty, allow(origin) { output.write(exposed) }
     }
@@ -78,12 +78,12 @@ struct CORSRules {
     /// the requested ones are allowed.
     func writePreflight(
         _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, method: ByteSlice,
-        to output: inout HeadOutput
+        to output: inout HeadWriter
     ) {
         output.write("Access-Control-Allow-Methods: ")
         if let methods { output.write(methods) } else { output.write(method, of: source) }
         output.write("\r\n")
-        let announced = RequestOrigin.announcedHeaders(head, of: source, fields)
+        let announced = CORSRequestFields.announcedHeaders(head, of: source, fields)
         if headers != nil || announced?.isEmpty == false {
             output.write("Access-Control-Allow-Headers: ")
             if let headers { output.write(headers) } else if let announced { output.write(announced, of: source) }
@@ -97,7 +97,7 @@ struct CORSRules {
 
     /// Writes `Access-Control-Allow-Origin`. Unless its value is `*` for everyone, this adds `Vary: Origin` so that
     /// caches keep origins apart.
-    private func writeOrigin(_ origin: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
+    private func writeOrigin(_ origin: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         guard origins != nil || !credentials.isEmpty else { return output.write("Access-Control-Allow-Origin: *\r\n") }
         output.write("Vary: Origin\r\n")
         guard !origin.isEmpty, allow(origin) else { return }

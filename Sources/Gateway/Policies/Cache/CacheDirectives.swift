@@ -18,7 +18,7 @@ struct CacheDirectives {
     mutating func take(_ list: ByteSlice, of source: UnsafeRawBufferPointer) {
         let bytes = source.bytes
         var position = list.start
-        while let element = ListElements.next(bytes, at: &position, to: list.end) {
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: list.end) {
             let sign = source[element.range].firstIndex(of: UInt8(ascii: "=")) ?? element.end
             let name = ByteSlice(from: element.start, to: sign)
             let value = sign < element.end ? ByteSlice(from: sign + 1, to: element.end) : .empty

@@ -3,15 +3,15 @@ import Raft
 import TLS
 
 /// The cluster nodes that fetch cached responses from each other.
-package struct CacheNodes: Equatable, Sendable {
+package struct CachePeers: Equatable, Sendable {
     package struct Member: Equatable, Sendable {
         package var id: UInt64
         /// The address of the peer's Raft port, which also accepts peer cache connections.
         package var address: SocketAddress
         /// The TLS client that holds the pre-shared key for connecting to this peer.
-        package var client: TLSClient
+        package var client: TLSClientContext
 
-        package init(id: UInt64, address: SocketAddress, client: TLSClient) {
+        package init(id: UInt64, address: SocketAddress, client: TLSClientContext) {
             self.id = id
             self.address = address
             self.client = client
@@ -27,7 +27,7 @@ package struct CacheNodes: Equatable, Sendable {
         self.members = members
     }
 
-    package static let none = CacheNodes(own: 0, members: [])
+    package static let none = CachePeers(own: 0, members: [])
 }
 
 /// Maps each URL to the node that fetches it from the backend for the whole cluster. The routing table owns the memory.
@@ -51,7 +51,7 @@ package struct CacheOwners {
 
     /// - Parameter register: Returns the counters and the runtime ID for a peer, which is treated like a backend.
     init(
-        _ nodes: CacheNodes, of configuration: GatewayConfiguration, in memory: PlanMemory,
+        _ nodes: CachePeers, of configuration: GatewayConfiguration, in memory: MemoryArena,
         register: (BackendKey) -> (BackendCountersReference, UInt32)
     ) {
         own = nodes.own
@@ -66,7 +66,7 @@ package struct CacheOwners {
                     let backend = BackendSlot(
                         address: node.address, weight: 1, isUsable: true, isBackup: false, counters: counters,
                         security: Unmanaged.passUnretained(node.client), version: .http1, runtimeID: id)
-                    let greeting = UnsafeRawBufferPointer(memory.copy(VisitorGreeting.bytes(name)))
+                    let greeting = UnsafeRawBufferPointer(memory.copy(HostConnectionPreface.bytes(name)))
                     return Node(
                         id: node.id, isOwn: node.id == nodes.own, listener: name, backend: backend, greeting: greeting)
                 }

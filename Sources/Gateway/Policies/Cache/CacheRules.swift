@@ -16,13 +16,13 @@ struct CacheRules {
     /// The lowercase names of the request fields that are part of the cache key.
     private let headers: UnsafeBufferPointer<UnsafeRawBufferPointer>
     /// The request fields that the gateway adds with a value specific to one client, such as its address.
-    private let told: FieldNames
+    private let told: FieldNameSet
     private let hasQuery: Bool
     private let ignoresCookies: Bool
     let asksOtherNodes: Bool
 
     /// - Parameter targets: The indices of the route's upstreams in `RoutingTable.targets`.
-    init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: PlanMemory) {
+    init(_ policy: CachePolicy, of route: Route, targets: [Int32], in memory: MemoryArena) {
         let behavior = route.behavior
         // The key settings are part of the scope, so that responses cached under different settings are never served.
         let key = "\(policy.key.query) \(policy.key.headers) \(policy.ignoreCookies)"
@@ -35,11 +35,11 @@ struct CacheRules {
         objectBytes = policy.objectBytes
         standardLifetime = Int64(policy.lifetime.seconds)
         headers = memory.copy(policy.key.headers.map { memory.copy($0.lowercased()) })
-        let own: [RequestText.Piece] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
+        let own: [Template.Part] = [.variable(.client), .variable(.consumer), .variable(.requestId)]
         let lines = (behavior.requestHeaders.set + behavior.requestHeaders.add).filter { line in
             line.value.pieces.contains { own.contains($0) }
         }
-        told = FieldNames(Self.toldOfAll + lines.map(\.name), in: memory)
+        told = FieldNameSet(Self.toldOfAll + lines.map(\.name), in: memory)
         hasQuery = policy.key.query
         ignoresCookies = policy.ignoreCookies
         asksOtherNodes = policy.askOtherNodes
@@ -59,7 +59,7 @@ struct CacheRules {
         for index in 0..<head.fieldCount where source.equals(fields[index].name, "vary") {
             let list = fields[index].value
             var position = list.start
-            while let element = ListElements.next(source.bytes, at: &position, to: list.end) {
+            while let element = CommaSeparatedList.next(source.bytes, at: &position, to: list.end) {
                 if isOwn(element, source) { return true }
             }
         }
@@ -71,14 +71,14 @@ struct CacheRules {
         targets.first { $0.place == target }.map { mix($0.hash ^ route) } ?? route
     }
 
-    func settings(_ access: AccessRules?) -> KeepingSettings {
-        KeepingSettings(
+    func settings(_ access: AccessRules?) -> CacheStorageSettings {
+        CacheStorageSettings(
             objectBytes: objectBytes, standardLifetime: standardLifetime, headers: headers.map { Array($0) },
             credentialHeaders: access?.credentialHeaders ?? [], identityHeaders: access?.statements.lowercased ?? [])
     }
 
     /// Writes the primary cache key: scheme, authority, path and, if configured, the query.
-    func writeKey(of facts: RequestFacts, to output: inout HeadOutput) {
+    func writeKey(of facts: RequestVariables, to output: inout HeadWriter) {
         output.write(facts.isSecure ? "https://" : "http://")
         output.write(facts.authority)
         output.write(facts.path)
@@ -93,7 +93,7 @@ struct CacheRules {
         let source = headers.source
         if field.known == .proxyStatement {
             return headers.forwards(field, fields) && !headers.trace.keeps(field)
-                && ProxyStatement(field.name, of: source) == .identity
+                && ProxyAssertedField(field.name, of: source) == .identity
         }
         switch field.name.count {
         case 6: return !ignoresCookies && source.equals(field.name, "cookie")

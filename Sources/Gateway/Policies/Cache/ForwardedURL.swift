@@ -6,14 +6,14 @@
 enum ForwardedURL {
     /// Writes the secondary cache key for a request. Returns false if the forwarding headers are too long.
     static func write(
-        _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, _ facts: RequestFacts,
-        to output: inout HeadOutput
+        _ headers: inout BackendHeaders, _ fields: borrowing FieldTable, _ facts: RequestVariables,
+        to output: inout HeadWriter
     ) -> Bool {
         guard headers.context.trustedField != nil || headers.head.hasForwarded else { return true }
         let source = headers.source
         for index in 0..<headers.head.fieldCount where fields[index].known == .proxyStatement {
             let field = fields[index]
-            guard ProxyStatement(field.name, of: source) == .url, headers.forwards(field, fields) else { continue }
+            guard ProxyAssertedField(field.name, of: source) == .url, headers.forwards(field, fields) else { continue }
             for byte in source[field.name.range] { output.write(byte.lowercased) }
             output.write(.colon)
             output.write(field.value, of: source)
@@ -32,7 +32,7 @@ enum ForwardedURL {
 
     private static func write(
         _ name: UnsafeRawBufferPointer, in lines: UnsafeRawBufferPointer, unless standard: UnsafeRawBufferPointer,
-        _ output: inout HeadOutput
+        _ output: inout HeadWriter
     ) {
         var (count, isStandard) = (0, false)
         HeadLines.forEachValue(of: name, in: lines) { value in
@@ -50,7 +50,7 @@ enum ForwardedURL {
 
     /// Copies a `Forwarded` value without the addresses in `for` and `by`. Backends disagree on malformed values, so
     /// anything that is not clearly an address stays in the cache key.
-    private static func writeWithoutAddresses(_ value: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
+    private static func writeWithoutAddresses(_ value: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         var (index, start) = (0, 0)
         while index < value.count {
             let byte = value[index]

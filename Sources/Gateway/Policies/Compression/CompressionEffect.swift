@@ -10,7 +10,7 @@ package enum CompressionEffect: Equatable {
 
     /// Updates the response's `Content-Encoding`, `ETag`, `Accept-Ranges` and `Vary` fields for this effect.
     func apply(
-        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, into output: inout HeadOutput
+        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, into output: inout HeadWriter
     ) {
         switch self {
         case .none: return
@@ -31,7 +31,7 @@ package enum CompressionEffect: Equatable {
 
     /// Writes the `Gwnode-Cache` field that tells a peer whether the body was compressed. The peer stores the rest of
     /// the head as the backend sent it.
-    func writeForNode(to output: inout HeadOutput) {
+    func writeForNode(to output: inout HeadWriter) {
         switch self {
         case .none: output.write("Gwnode-Cache: plain\r\n")
         case .varies, .weakens: output.write("Gwnode-Cache: varies\r\n")
@@ -53,7 +53,7 @@ package enum CompressionEffect: Equatable {
     /// Makes a strong `ETag` weak, because differently encoded bodies must not share a strong validator (RFC 9110
     /// section 8.8.1).
     private static func weakenTag(
-        _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
+        _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         for index in 0..<count where fields[index].known != .dropped && source.equals(fields[index].name, "etag") {
             let value = fields[index].value
@@ -67,7 +67,7 @@ package enum CompressionEffect: Equatable {
 
     /// Adds `Accept-Encoding` to `Vary` and merges all `Vary` fields into one, because some caches read only the first.
     private static func writeVary(
-        _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadOutput
+        _ fields: borrowing FieldTable, _ count: Int, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
     ) {
         func isVary(_ index: Int) -> Bool {
             fields[index].known != .dropped && source.equals(fields[index].name, "vary")

@@ -1,7 +1,7 @@
 /// The compiled form of a route's `CompressionPolicy`.
 struct CompressionRules {
     /// A media type pattern, split at its `*`. Without a wildcard, `prefix` is the whole type.
-    private struct MediaType {
+    private struct MediaTypePattern {
         var beginning: UnsafeRawBufferPointer
         var end: UnsafeRawBufferPointer
         var hasWildcard: Bool
@@ -15,16 +15,16 @@ struct CompressionRules {
     }
 
     private let codings: UnsafeBufferPointer<ContentCoding>
-    private let types: UnsafeBufferPointer<MediaType>
+    private let types: UnsafeBufferPointer<MediaTypePattern>
     private let minimumBytes: UInt64
     private let levels: CompressionPolicy.Levels
 
-    init(_ policy: CompressionPolicy, in memory: PlanMemory) {
+    init(_ policy: CompressionPolicy, in memory: MemoryArena) {
         codings = memory.copy(policy.encodings)
         types = memory.copy(
             policy.types.map { type in
                 let parts = type.split(separator: "*", omittingEmptySubsequences: false).map(String.init)
-                return MediaType(
+                return MediaTypePattern(
                     beginning: memory.copy(parts[0]), end: memory.copy(parts.count > 1 ? parts[1] : ""),
                     hasWildcard: parts.count > 1)
             })
@@ -45,7 +45,7 @@ struct CompressionRules {
     func coding(
         for head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
     ) -> ContentCoding? {
-        var preferences = CodingPreferences()
+        var preferences = AcceptEncodingPreferences()
         for index in 0..<head.fieldCount {
             let field = fields[index]
             if source.equals(field.name, "accept-encoding") { preferences.take(field.value, of: source) }
@@ -84,7 +84,7 @@ struct CompressionRules {
     private func takes(type value: ByteSlice, of source: UnsafeRawBufferPointer) -> Bool {
         let end = source[value.range].firstIndex(of: .semicolon) ?? value.end
         let type = ByteSlice(
-            from: value.start, to: Scan.trimWhitespace(source.bytes, from: value.start, to: end))
+            from: value.start, to: ByteScanner.trimWhitespace(source.bytes, from: value.start, to: end))
         if source.equals(type, "text/event-stream") || GRPCCall.isType(value, of: source) { return false }
         return types.contains { $0.takes(type, of: source) }
     }
@@ -109,7 +109,7 @@ extension UnsafeRawBufferPointer {
     /// Whether a comma-separated list contains `token`, ignoring case.
     func hasElement(_ word: StaticString, in list: ByteSlice) -> Bool {
         var position = list.start
-        while let element = ListElements.next(bytes, at: &position, to: list.end) {
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: list.end) {
             if equals(element, word) { return true }
         }
         return false

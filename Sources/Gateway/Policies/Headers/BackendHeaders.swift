@@ -75,11 +75,11 @@ package struct BackendHeaders {
         return writtenHead
     }
 
-    /// Returns only the field lines that `ForwardedForFields` writes, which no route can change.
+    /// Returns only the field lines that `ForwardingFieldsWriter` writes, which no route can change.
     mutating func forwardingLines(_ fields: borrowing FieldTable) -> UnsafeRawBufferPointer? {
         writtenHead = nil
-        var output = HeadOutput(headBuffer)
-        ForwardedForFields.write(head, of: source, fields, context, to: &output)
+        var output = HeadWriter(headBuffer)
+        ForwardingFieldsWriter.write(head, of: source, fields, context, to: &output)
         return output.count.map { UnsafeRawBufferPointer(rebasing: headBuffer[..<$0]) }
     }
 

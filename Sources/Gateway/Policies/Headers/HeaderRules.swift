@@ -3,28 +3,28 @@ struct HeaderRules {
     private struct Line {
         /// The field name, followed by a colon and a space.
         var name: UnsafeRawBufferPointer
-        var value: CompiledText
+        var value: CompiledTemplate
         /// Whether the field is specific to one response, like `Content-Type` or `Location`, and so is left out of
         /// local responses.
         var isOfContent: Bool
     }
 
-    let replaced: FieldNames
-    let addedNames: FieldNames
+    let replaced: FieldNameSet
+    let addedNames: FieldNameSet
     private let lines: UnsafeBufferPointer<Line>
     /// All added lines, serialized in advance. It is empty if any value contains a variable.
     private let block: UnsafeRawBufferPointer
     /// Whether any added value refers to a request variable.
     let needsFacts: Bool
 
-    init(_ changes: HeaderEdits, in memory: PlanMemory) {
-        replaced = FieldNames(changes.remove + changes.set.map(\.name), in: memory)
+    init(_ changes: HeaderEdits, in memory: MemoryArena) {
+        replaced = FieldNameSet(changes.remove + changes.set.map(\.name), in: memory)
         let added = changes.set + changes.add
-        addedNames = FieldNames(added.map(\.name), in: memory)
+        addedNames = FieldNameSet(added.map(\.name), in: memory)
         lines = memory.copy(
             added.map { field in
                 Line(
-                    name: memory.copy("\(field.name): "), value: CompiledText(field.value, in: memory),
+                    name: memory.copy("\(field.name): "), value: CompiledTemplate(field.value, in: memory),
                     isOfContent: HeaderRules.namesOfContent.contains(field.name.lowercased()))
             })
         needsFacts = !lines.allSatisfy(\.value.isFixed)
@@ -47,8 +47,8 @@ struct HeaderRules {
 
     /// Drops the fields that are removed or replaced, and writes the new field lines.
     func apply(
-        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestFacts?,
-        into output: inout HeadOutput
+        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestVariables?,
+        into output: inout HeadWriter
     ) {
         replaced.drop(from: fields, count: count, of: source)
         guard needsFacts else { return output.write(block) }
@@ -57,11 +57,11 @@ struct HeaderRules {
 
     /// Writes the added lines for a response that the gateway generates itself, except those that would misdescribe its
     /// content.
-    func write(_ facts: RequestFacts?, ofOwnAnswerTo output: inout HeadOutput) {
+    func write(_ facts: RequestVariables?, ofOwnAnswerTo output: inout HeadWriter) {
         for line in lines where !line.isOfContent { write(line, facts, &output) }
     }
 
-    private func write(_ line: Line, _ facts: RequestFacts?, _ output: inout HeadOutput) {
+    private func write(_ line: Line, _ facts: RequestVariables?, _ output: inout HeadWriter) {
         output.write(line.name)
         line.value.write(facts, as: .plain, to: &output)
         output.write("\r\n")

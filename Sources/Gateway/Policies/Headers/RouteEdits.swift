@@ -1,8 +1,8 @@
 /// The changes that a route makes to the head of one request.
 struct RouteEdits {
     let plan: UnsafePointer<RoutePlan>
-    let facts: RequestFacts?
-    let consumer: UnsafePointer<KnownConsumer>?
+    let facts: RequestVariables?
+    let consumer: UnsafePointer<CompiledConsumer>?
     /// The buffer into which the route's `requestHeaders` lines are written.
     let linesBuffer: UnsafeMutableRawBufferPointer
 
@@ -14,7 +14,7 @@ struct RouteEdits {
         into edits: inout RequestEdits
     ) -> UnsafeMutableRawBufferPointer? {
         plan.pointee.rewrite?.pointee.apply(head, of: source, fields, to: &edits)
-        var output = HeadOutput(linesBuffer)
+        var output = HeadWriter(linesBuffer)
         plan.pointee.requestHeaders?.pointee.apply(to: fields, count: head.fieldCount, of: source, facts, into: &output)
         guard let count = output.count else { return nil }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: linesBuffer[..<count]))

@@ -7,23 +7,23 @@ package final class RateLimiter: Sendable {
     /// An event for the thread that runs the `RateLimitCoordinator`.
     package enum Event: Sendable {
         /// A worker has suspended a request until the owner of the buckets provides quota.
-        case ask(LimitAsk)
+        case ask(PendingRateLimitCheck)
         /// This node has usage that it has not reported to its peers.
         case changed
-        case follow(LimitAgent.Sight)
+        case follow(RateLimitCoordinator.ClusterSnapshot)
         case note([UInt8], NodeID)
         case stop
     }
 
-    package let counts: LimitCounts
-    package let busy = BusyKeys()
+    package let counts: RateLimitStore
+    package let busy = BusyKeyTracker()
     /// The coordinator's mailbox, or nil if rate limits are not synchronized with other nodes.
     private let events: Mailbox<Event>?
     private let hasEnded = Atomic(false)
 
     package init(events: Mailbox<Event>? = nil) {
         self.events = events
-        counts = LimitCounts()
+        counts = RateLimitStore()
     }
 
     deinit { counts.deallocate() }
@@ -35,7 +35,7 @@ package final class RateLimiter: Sendable {
 
     /// Hands a check to the coordinator. Returns false if there is no coordinator, it has shut down, or its mailbox is
     /// full.
-    func ask(_ ask: LimitAsk) -> Bool {
+    func ask(_ ask: PendingRateLimitCheck) -> Bool {
         guard let events, !hasEnded.load(ordering: .acquiring) else { return false }
         return events.post(.ask(ask))
     }
@@ -47,12 +47,12 @@ package final class RateLimiter: Sendable {
 }
 
 /// A suspended request that is waiting for rate limit quota from the owner of the buckets.
-package struct LimitAsk: Sendable {
+package struct PendingRateLimitCheck: Sendable {
     package var key: UInt64
-    package var settings: LimitSettings
-    package var waiter: PausedRequest
+    package var settings: GCRAParameters
+    package var waiter: SuspendedRequest
 
-    package init(key: UInt64, settings: LimitSettings, waiter: PausedRequest) {
+    package init(key: UInt64, settings: GCRAParameters, waiter: SuspendedRequest) {
         self.key = key
         self.settings = settings
         self.waiter = waiter
@@ -61,12 +61,12 @@ package struct LimitAsk: Sendable {
 
 /// The buckets of all rate limit keys, in shards that each have their own lock. A `RateLimiter` owns the memory, so
 /// that requests need no reference counting.
-package struct LimitCounts: @unchecked Sendable {
+package struct RateLimitStore: @unchecked Sendable {
     static let partCount = 64
     /// With this many slots per shard, the store holds a million keys in 50 MB.
     private static let mostPlaces = 1 << 15
 
-    private let parts: UnsafeMutablePointer<Mutex<LimitPart>>
+    private let parts: UnsafeMutablePointer<Mutex<RateLimitShard>>
     /// Whether there is usage that the coordinator has not drained yet.
     private let hasNews: UnsafeMutablePointer<Atomic<Bool>>
     private let multiplier: UInt64
@@ -77,7 +77,7 @@ package struct LimitCounts: @unchecked Sendable {
         hasNews.initialize(to: Atomic(false))
         parts = .allocate(capacity: Self.partCount)
         for index in 0..<Self.partCount {
-            let part = LimitPart(seed: .random(in: 0 ... .max), mostPlaces: Self.mostPlaces)
+            let part = RateLimitShard(seed: .random(in: 0 ... .max), mostPlaces: Self.mostPlaces)
             (parts + index).initialize(to: Mutex(part))
         }
     }
@@ -90,7 +90,7 @@ package struct LimitCounts: @unchecked Sendable {
     }
 
     @inline(__always)
-    private func part(of key: UInt64) -> UnsafeMutablePointer<Mutex<LimitPart>> {
+    private func part(of key: UInt64) -> UnsafeMutablePointer<Mutex<RateLimitShard>> {
         parts + Int(truncatingIfNeeded: (key &* multiplier) >> 58)
     }
 
@@ -98,7 +98,7 @@ package struct LimitCounts: @unchecked Sendable {
     ///
     /// - Parameter needsSync: Set to true if the caller must notify the coordinator of unreported usage.
     @inline(__always)
-    package func take(_ key: UInt64, _ settings: LimitSettings, at now: Instant, isNews: inout Bool) -> LimitDecision {
+    package func take(_ key: UInt64, _ settings: GCRAParameters, at now: Instant, isNews: inout Bool) -> RateLimitDecision {
         let (decision, isChanged) = part(of: key).pointee.withLock { part in
             var isChanged = false
             let decision = part.take(key, settings, at: now, isNews: &isChanged)
@@ -114,7 +114,7 @@ package struct LimitCounts: @unchecked Sendable {
         return !hasNews.pointee.exchange(true, ordering: .relaxed)
     }
 
-    func giveBack(_ key: UInt64, _ settings: LimitSettings) {
+    func giveBack(_ key: UInt64, _ settings: GCRAParameters) {
         part(of: key).pointee.withLock { $0.giveBack(key, settings) }
     }
 
@@ -125,29 +125,29 @@ package struct LimitCounts: @unchecked Sendable {
     func leave(_ key: UInt64) { part(of: key).pointee.withLock { $0.leave(key) } }
 
 
-    func reduce<Result: Sendable>(_ first: Result, _ body: (Result, borrowing LimitPart) -> Result) -> Result {
+    func reduce<Result: Sendable>(_ first: Result, _ body: (Result, borrowing RateLimitShard) -> Result) -> Result {
         (0..<Self.partCount).reduce(first) { result, index in parts[index].withLock { body(result, $0) } }
     }
 
-    func withPart<Result: Sendable>(_ index: Int, _ body: (inout LimitPart) -> Result) -> Result {
+    func withPart<Result: Sendable>(_ index: Int, _ body: (inout RateLimitShard) -> Result) -> Result {
         parts[index].withLock { body(&$0) }
     }
 
-    func withPart<Result: Sendable>(of key: UInt64, _ body: (inout LimitPart) -> Result) -> Result {
+    func withPart<Result: Sendable>(of key: UInt64, _ body: (inout RateLimitShard) -> Result) -> Result {
         part(of: key).pointee.withLock { body(&$0) }
     }
 
-    func takeUses(at now: Instant) -> [LimitUse] {
+    func takeUses(at now: Instant) -> [RateLimitUsage] {
         hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
-        var uses: [LimitUse] = []
+        var uses: [RateLimitUsage] = []
         for index in 0..<Self.partCount { withPart(index) { $0.takeUses(at: now, into: &uses) } }
         return uses
     }
 
     /// Switches every shard to `mode`. Returns the unreported usage and the unused borrowed quota.
-    func change(to mode: LimitMode, at now: Instant) -> (uses: [LimitUse], returned: [LimitQuestion]) {
+    func change(to mode: RateLimitMode, at now: Instant) -> (uses: [RateLimitUsage], returned: [QuotaRequest]) {
         hasNews.pointee.store(false, ordering: .sequentiallyConsistent)
-        var (uses, returned): ([LimitUse], [LimitQuestion]) = ([], [])
+        var (uses, returned): ([RateLimitUsage], [QuotaRequest]) = ([], [])
         for index in 0..<Self.partCount { withPart(index) { $0.change(to: mode, at: now, into: &uses, &returned) } }
         return (uses, returned)
     }

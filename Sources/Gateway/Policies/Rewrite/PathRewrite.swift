@@ -13,7 +13,7 @@ struct PathRewrite {
     private let prefixLine: UnsafeRawBufferPointer
     private let segments: Int
 
-    init(_ rewrite: RouteRewrite, of path: String, in memory: PlanMemory) {
+    init(_ rewrite: RouteRewrite, of path: String, in memory: MemoryArena) {
         let own = path == "/" ? "" : path
         self.own = memory.copy(own)
         replacesPath = rewrite.prefix != nil
@@ -48,8 +48,8 @@ struct PathRewrite {
 
     /// Translates the backend's paths and host in `Location` and `Set-Cookie` back to those that clients use.
     func applyBack(
-        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestFacts,
-        _ backend: SocketAddress?, into output: inout HeadOutput
+        to fields: borrowing FieldTable, count: Int, of source: UnsafeRawBufferPointer, _ facts: RequestVariables,
+        _ backend: SocketAddress?, into output: inout HeadWriter
     ) {
         for index in 0..<count where fields[index].known != .dropped {
             let field = fields[index]
@@ -76,17 +76,17 @@ struct PathRewrite {
     ) -> Bool {
         for index in 0..<count where source.equals(fields[index].name, "location") {
             let value = UnsafeRawBufferPointer(rebasing: source[fields[index].value.range])
-            if URLPlace(value)?.isHost(backend?.ip) == true { return true }
+            if LocationURL(value)?.isHost(backend?.ip) == true { return true }
         }
         return false
     }
 
     /// Writes a `Location` value as the client should see it. A URL for an unrelated host is left unchanged.
     private func writeBack(
-        location value: UnsafeRawBufferPointer, _ facts: RequestFacts, _ backend: SocketAddress?,
-        _ output: inout HeadOutput
+        location value: UnsafeRawBufferPointer, _ facts: RequestVariables, _ backend: SocketAddress?,
+        _ output: inout HeadWriter
     ) {
-        guard let place = URLPlace(value) else { return output.write(value) }
+        guard let place = LocationURL(value) else { return output.write(value) }
         if place.authority.isEmpty { return writeBack(path: place.path, &output) }
         let isAsked = place.isHost(host.isEmpty ? facts.authority : host)
         guard isAsked || place.isHost(backend?.ip) else { return output.write(value) }
@@ -103,7 +103,7 @@ struct PathRewrite {
     /// Translates a backend path, which may include a query, to the public path. A path that already has the public
     /// prefix is left alone, because applications that honor `X-Forwarded-Prefix` add it themselves. The result starts
     /// with exactly one slash, since two would name a host.
-    private func writeBack(path: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
+    private func writeBack(path: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         let isTranslated =
             replacesPath && (own.isEmpty || !path.begins(withSegments: own)) && path.begins(withSegments: replacement)
         let rest = isTranslated ? path[replacement.count...] : path[...]
@@ -115,7 +115,7 @@ struct PathRewrite {
 
     /// Writes a `Set-Cookie` value with its `Path` translated. A `Domain` equal to the rewritten host is removed,
     /// because browsers would reject the cookie.
-    private func writeBack(cookie value: UnsafeRawBufferPointer, _ output: inout HeadOutput) {
+    private func writeBack(cookie value: UnsafeRawBufferPointer, _ output: inout HeadWriter) {
         var start = 0
         while start < value.count {
             let end = value[start...].firstIndex(of: .semicolon) ?? value.count
@@ -124,7 +124,7 @@ struct PathRewrite {
         }
     }
 
-    private func writeBack(attribute: UnsafeRawBufferPointer, isFirst: Bool, _ output: inout HeadOutput) {
+    private func writeBack(attribute: UnsafeRawBufferPointer, isFirst: Bool, _ output: inout HeadWriter) {
         let text = UnsafeRawBufferPointer(rebasing: attribute.drop { $0.isWhitespace })
         let nameEnd = text.firstIndex(of: UInt8(ascii: "=")) ?? text.count
         let value = UnsafeRawBufferPointer(rebasing: text[min(nameEnd + 1, text.count)...])

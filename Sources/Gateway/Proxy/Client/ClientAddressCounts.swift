@@ -10,12 +10,12 @@ import Synchronization
 package final class ClientAddressCounts: Sendable {
     private static let rowLength: UInt64 = 1 << 15
 
-    private let counts: UnsafeCounts
+    private let counts: AtomicIntArray
     private let seed: UInt64
 
     package init(seed: UInt64) {
         self.seed = seed
-        counts = UnsafeCounts(count: Int(ClientAddressCounts.rowLength * 2))
+        counts = AtomicIntArray(count: Int(ClientAddressCounts.rowLength * 2))
     }
 
     deinit { counts.deallocate() }
@@ -45,7 +45,7 @@ package final class ClientAddressCounts: Sendable {
     }
 }
 
-private struct UnsafeCounts: @unchecked Sendable {
+private struct AtomicIntArray: @unchecked Sendable {
     private let base: UnsafeMutablePointer<Atomic<Int>>
     private let count: Int
 

@@ -25,8 +25,8 @@ struct ClientConnection {
     }
 
     /// Tracks whether the guard process holds a copy of this connection's descriptor.
-    struct Custody {
-        enum Rest {
+    struct GuardState {
+        enum Idleness {
             /// The connection has not been scanned yet, or has started a request since the last scan.
             case unknown
             case seenOnce
@@ -40,7 +40,7 @@ struct ClientConnection {
         var generation: UInt64 = 0
         /// Identifies the guard process to which this state applies. The value changes when the guard restarts.
         var guardNumber: UInt64 = 0
-        var rest = Rest.unknown
+        var rest = Idleness.unknown
 
         func isSettled(with guardNumber: UInt64) -> Bool {
             switch rest {
@@ -67,7 +67,7 @@ struct ClientConnection {
     /// Whether another node could take over this connection. TLS, HTTP/2 and a PROXY header each rule that out.
     var isPortable = true
     /// For an HTTP/2 stream, the slot of the connection that it belongs to; otherwise `.none`.
-    var carrier = Slot.none
+    var carrier = ConnectionSlot.none
     var streams: UInt32 = 0
     /// Whether this connection counts against the connection limit of the peer's address. For a trusted proxy, each
     /// request counts against its own client's address instead.
@@ -82,7 +82,7 @@ struct ClientConnection {
     var session = HTTP1Session()
     var parse = ParseProgress()
     /// The part received so far of a request head that is too long for the engine to buffer.
-    var longHead = HeldBytes.none
+    var longHead = PooledBuffer.none
     /// Whether the connection was accepted while its virtual address was moving to another node. Over HTTP/1.1, it
     /// serves only one request.
     var isLate = false
@@ -90,10 +90,10 @@ struct ClientConnection {
     var isAwaited = false
     /// The number of unsent bytes when the write timer was armed, used to measure the client's progress.
     var unsentAtCheck = 0
-    var shared = SharedPosition()
+    var shared = SharedConnectionState()
     /// Received bytes that have not been attributed to a request yet.
     var receivedBytes: UInt64 = 0
-    var custody = Custody()
+    var custody = GuardState()
     var lingered = 0
 
     init(peer: SocketAddress, listener: ListenerID) {
@@ -102,7 +102,7 @@ struct ClientConnection {
     }
 
     /// Creates the state of an HTTP/2 stream on `connection`. A stream ends with its response.
-    init(streamOn slot: Slot, _ connection: ClientConnection) {
+    init(streamOn slot: ConnectionSlot, _ connection: ClientConnection) {
         self.init(peer: connection.peer, listener: connection.listener)
         carrier = slot
         isSecure = connection.isSecure

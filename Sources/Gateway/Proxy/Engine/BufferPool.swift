@@ -1,8 +1,8 @@
 import Glibc
 
 /// A buffer borrowed from a `BufferPool`, together with the range of its bytes that is in use.
-struct HeldBytes: BitwiseCopyable {
-    enum Size: UInt32 {
+struct PooledBuffer: BitwiseCopyable {
+    enum SizeClass: UInt32 {
         case tiny, small, large
         /// The largest size class. Such a buffer is allocated on demand and never pooled.
         case huge
@@ -16,10 +16,10 @@ struct HeldBytes: BitwiseCopyable {
     private var startAndSize: UInt32
     private(set) var count: UInt32
 
-    init(base: UnsafeMutableRawPointer, start: Int = 0, count: Int = 0, size: Size) {
+    init(base: UnsafeMutableRawPointer, start: Int = 0, count: Int = 0, size: SizeClass) {
         self.base = base
         self.count = UInt32(count)
-        startAndSize = UInt32(start) | size.rawValue << HeldBytes.sizeShift
+        startAndSize = UInt32(start) | size.rawValue << PooledBuffer.sizeShift
     }
 
     private init() {
@@ -28,13 +28,13 @@ struct HeldBytes: BitwiseCopyable {
         count = 0
     }
 
-    static var none: HeldBytes { HeldBytes() }
+    static var none: PooledBuffer { PooledBuffer() }
 
     @inline(__always)
-    var size: Size { Size(rawValue: startAndSize >> HeldBytes.sizeShift)! }
+    var size: SizeClass { SizeClass(rawValue: startAndSize >> PooledBuffer.sizeShift)! }
 
     @inline(__always)
-    private var start: Int { Int(startAndSize & HeldBytes.startMask) }
+    private var start: Int { Int(startAndSize & PooledBuffer.startMask) }
 
     var room: Int { base == nil ? 0 : BufferPool.capacity(size) - start - Int(count) }
 
@@ -79,7 +79,7 @@ struct BufferPool: ~Copyable {
     /// caches.
     static let tinyCapacity = 2 << 10
     /// Large enough for the longest head that an engine buffers, plus the fields that the gateway adds.
-    static let smallCapacity = Scratch.unreadCapacity + 4096
+    static let smallCapacity = ScratchBuffer.unreadCapacity + 4096
     /// Exceeds both what an engine can receive for one connection before it stops receiving and two heads of the
     /// maximum length.
     static let hugeCapacity = 4 << 20
@@ -115,15 +115,15 @@ struct BufferPool: ~Copyable {
 
     /// Returns a buffer for a head of the maximum length, with equally large headroom into which the head can be
     /// rewritten.
-    mutating func takeLong() -> HeldBytes {
-        HeldBytes(base: take(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
+    mutating func takeLong() -> PooledBuffer {
+        PooledBuffer(base: take(.huge), start: BufferPool.hugeCapacity / 2, size: .huge)
     }
 
     /// Returns a buffer of `ScratchBuffer.total` bytes.
     mutating func takeLarge() -> UnsafeMutableRawPointer { take(.large) }
 
     @inline(__always)
-    mutating func giveBack(_ held: inout HeldBytes) {
+    mutating func giveBack(_ held: inout PooledBuffer) {
         guard let base = held.base else { return }
         lentBytes -= BufferPool.capacity(held.size)
         switch held.size {
@@ -136,17 +136,17 @@ struct BufferPool: ~Copyable {
     }
 
     @inline(__always)
-    static func capacity(_ size: HeldBytes.Size) -> Int {
+    static func capacity(_ size: PooledBuffer.SizeClass) -> Int {
         switch size {
         case .tiny: tinyCapacity
         case .small: smallCapacity
-        case .large: Scratch.total
+        case .large: ScratchBuffer.total
         case .huge: hugeCapacity
         }
     }
 
     @inline(__always)
-    private mutating func take(_ size: HeldBytes.Size) -> UnsafeMutableRawPointer {
+    private mutating func take(_ size: PooledBuffer.SizeClass) -> UnsafeMutableRawPointer {
         let capacity = BufferPool.capacity(size)
         lentBytes += capacity
         let spare: UnsafeMutableRawPointer? =
@@ -159,23 +159,23 @@ struct BufferPool: ~Copyable {
         return spare ?? .allocate(byteCount: capacity, alignment: 64)
     }
 
-    private func size(for count: Int) -> HeldBytes.Size {
+    private func size(for count: Int) -> PooledBuffer.SizeClass {
         precondition(count <= BufferPool.hugeCapacity, "more bytes than any buffer holds")
         if count <= BufferPool.tinyCapacity { return .tiny }
         if count <= BufferPool.smallCapacity { return .small }
-        return count <= Scratch.total ? .large : .huge
+        return count <= ScratchBuffer.total ? .large : .huge
     }
 
     /// Copies `bytes` into a buffer of the smallest size class that fits.
-    mutating func hold(copyOf bytes: UnsafeRawBufferPointer) -> HeldBytes {
+    mutating func hold(copyOf bytes: UnsafeRawBufferPointer) -> PooledBuffer {
         let size = size(for: bytes.count)
         let base = take(size)
         base.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
-        return HeldBytes(base: base, count: bytes.count, size: size)
+        return PooledBuffer(base: base, count: bytes.count, size: size)
     }
 
     /// Appends `bytes` to `buffer`, moving it to a larger size class if necessary.
-    mutating func append(_ bytes: UnsafeRawBufferPointer, to held: inout HeldBytes) {
+    mutating func append(_ bytes: UnsafeRawBufferPointer, to held: inout PooledBuffer) {
         guard !bytes.isEmpty, let source = bytes.baseAddress else { return }
         reserve(bytes.count, behind: &held).copyMemory(from: source, byteCount: bytes.count)
         held.grow(by: bytes.count)
@@ -184,21 +184,21 @@ struct BufferPool: ~Copyable {
     /// Returns space for `count` bytes at the end of `buffer`, moving it to a larger size class if necessary. Call
     /// `grow(by:)` after writing the bytes.
     @inline(__always)
-    mutating func reserve(_ count: Int, behind held: inout HeldBytes) -> UnsafeMutableRawPointer {
+    mutating func reserve(_ count: Int, behind held: inout PooledBuffer) -> UnsafeMutableRawPointer {
         if held.room < count { enlarge(&held, by: count) }
         return held.end
     }
 
-    private mutating func enlarge(_ held: inout HeldBytes, by count: Int) {
+    private mutating func enlarge(_ held: inout PooledBuffer, by count: Int) {
         let size = size(for: Int(held.count) + count)
-        var larger = HeldBytes(base: take(size), size: size)
+        var larger = PooledBuffer(base: take(size), size: size)
         larger.write(held.bytes)
         giveBack(&held)
         held = larger
     }
 
     /// Discards the first `count` bytes of `buffer`, and releases the buffer if it becomes empty.
-    mutating func removeFirst(_ count: Int, of held: inout HeldBytes) {
+    mutating func removeFirst(_ count: Int, of held: inout PooledBuffer) {
         held.removeFirst(count)
         if held.isEmpty { giveBack(&held) }
     }

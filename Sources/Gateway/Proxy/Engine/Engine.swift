@@ -2,40 +2,40 @@ import Posix
 import VirtualIP
 
 /// A finished I/O operation or another event that an engine reports to its worker.
-package enum Completion {
+package enum EngineCompletion {
     /// A connection was accepted. The receiver of this completion owns the descriptor and must adopt or close it.
     case accepted(ListenerID, descriptor: Int32, peer: SocketAddress)
     /// Accepting a connection failed with the given errno. The listener has stopped accepting.
     case acceptFailed(ListenerID, code: Int32)
     /// The listener's accept queue is empty. Reported once, after `finishAccepting`.
     case acceptFinished(ListenerID)
-    case connected(Slot)
-    case connectFailed(Slot, code: Int32)
+    case connected(ConnectionSlot)
+    case connectFailed(ConnectionSlot, code: Int32)
     /// Data was received. The bytes stay valid until the next call of `next()`. The receiver may overwrite
     /// `ScratchBuffer.headroom` bytes before them and `ScratchBuffer.tailroom` bytes after them.
-    case received(Slot, UnsafeMutableRawBufferPointer)
-    case receivedEnd(Slot)
-    case receiveFailed(Slot, code: Int32)
+    case received(ConnectionSlot, UnsafeMutableRawBufferPointer)
+    case receivedEnd(ConnectionSlot)
+    case receiveFailed(ConnectionSlot, code: Int32)
     /// The kernel has now accepted all output that was pending.
-    case sent(Slot)
-    case sendFailed(Slot, code: Int32)
+    case sent(ConnectionSlot)
+    case sendFailed(ConnectionSlot, code: Int32)
     /// A splice from this slot has handed all its bytes to the target socket.
-    case spliced(Slot)
+    case spliced(ConnectionSlot)
     /// The peer reset the connection while no receive was pending. Data that arrived earlier can still be read.
-    case reset(Slot)
+    case reset(ConnectionSlot)
     /// The peer's FIN arrived while no receive was pending. Data that precedes it can still be read. Reported once.
-    case ended(Slot)
+    case ended(ConnectionSlot)
     /// Unsolicited input arrived between `markReused` and the first send. Nothing has been or will be sent on the
     /// connection.
-    case notResumed(Slot)
+    case notResumed(ConnectionSlot)
     /// The last completion of a slot, after which the slot may be reused.
-    case closed(Slot)
+    case closed(ConnectionSlot)
     /// The engine has no operation in flight for the slot's socket anymore. The caller must call `takeDetached` next.
-    case detached(Slot)
+    case detached(ConnectionSlot)
     /// A client opened a stream on this HTTP/2 connection. The caller must call `adoptStream` or `refuseStream` next.
-    case opened(on: Slot)
+    case opened(on: ConnectionSlot)
     /// The HTTP/2 connection serves no more streams, and the peer has been notified. The caller must close it.
-    case finished(Slot)
+    case finished(ConnectionSlot)
     /// The worker's mailbox was signaled.
     case woken
 }
@@ -65,7 +65,7 @@ package protocol Engine: ~Copyable {
     mutating func wait(until deadline: Instant, now: Instant) throws(SystemError)
 
     /// Returns the next completion, or nil if there is none or this turn's budget is used up.
-    mutating func next() -> Completion?
+    mutating func next() -> EngineCompletion?
 
     /// Starts accepting connections on a listening socket. The caller keeps ownership of the descriptor.
     mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError)
@@ -78,81 +78,81 @@ package protocol Engine: ~Copyable {
     mutating func removeListener(_ listener: ListenerID)
 
     /// Takes ownership of an accepted descriptor and assigns it to `slot`. Closes the descriptor on failure.
-    mutating func adopt(_ descriptor: Int32, as slot: Slot) throws(SystemError)
-    mutating func connect(_ slot: Slot, to address: SocketAddress) throws(SystemError)
+    mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError)
+    mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError)
 
     /// Requests one `received`, `receivedEOF` or `receiveFailed` completion. Bytes put back with `unread` are delivered
     /// first, without waiting.
     ///
     /// - Parameter limit: The maximum number of bytes to deliver, at most `ScratchBuffer.capacity`. The engine delivers
     ///   less under memory pressure.
-    mutating func receive(_ slot: Slot, limit: Int)
+    mutating func receive(_ slot: ConnectionSlot, limit: Int)
     /// Like `receive`, but completes only when new bytes have arrived. They are delivered after the unread bytes, of
     /// which there must be fewer than `ScratchBuffer.unreadCapacity`.
-    mutating func receiveMore(_ slot: Slot)
+    mutating func receiveMore(_ slot: ConnectionSlot)
     /// Makes the engine report `peerClosed` and `reset` even while no receive is pending.
-    mutating func watch(_ slot: Slot)
+    mutating func watch(_ slot: ConnectionSlot)
     /// Announces that an idle connection is about to carry another request. Input that arrives before the request is
     /// sent could be mistaken for the response, so the engine reports `reuseFailed` instead of delivering it. One
     /// system call checks all reused connections of a turn.
-    mutating func resume(_ slot: Slot)
+    mutating func resume(_ slot: ConnectionSlot)
     /// Whether unsolicited input arrived on a reused connection, so that `reuseFailed` has been or will be reported.
-    func isMute(_ slot: Slot) -> Bool
+    func isMute(_ slot: ConnectionSlot) -> Bool
     /// Puts back unconsumed bytes of the last `received` completion, to be delivered again by the next receive.
-    mutating func unread(_ slot: Slot, _ bytes: UnsafeRawBufferPointer)
+    mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer)
     /// Sends all of `bytes`. If an earlier send on the slot returned `.pending`, `sent` must have been reported since.
-    mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome
+    mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome
     /// Moves the next `count` bytes from `source` to `target` inside the kernel. `source` must have no unread bytes and
     /// no pending receive, and `target` no pending send. The engine then reports `spliced`, or a failure of either
     /// side, in which case the remaining bytes are lost.
     ///
     /// - Returns: False if the caller should copy the next bytes with `receive` and `send` instead.
-    mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool
+    mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool
     /// The number of bytes that the splice from `source` has not moved, or 0 if there is no splice. After a failure,
     /// the value stays available until `source` is closed.
-    func unsplicedBytes(_ source: Slot) -> UInt64
+    func unsplicedBytes(_ source: ConnectionSlot) -> UInt64
     /// Whether the splice from `source` is waiting for its target to become writable, rather than for input.
-    func isSpliceHeldUp(_ source: Slot) -> Bool
+    func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool
     /// Half-closes the connection: sends FIN after all pending output.
-    mutating func finishSending(_ slot: Slot)
+    mutating func finishSending(_ slot: ConnectionSlot)
     /// Closes the socket immediately. The only completion that follows is `closed`.
-    mutating func close(_ slot: Slot, _ manner: CloseManner)
+    mutating func close(_ slot: ConnectionSlot, _ manner: CloseMode)
     /// Closes the socket gracefully once the kernel has accepted all output; `close` can still end it sooner. If
     /// possible, the FIN goes out with the last data, which saves a packet in each direction. Only `closed`, `reset` or
     /// `peerClosed` can follow.
-    mutating func closeWhenSent(_ slot: Slot)
+    mutating func closeWhenSent(_ slot: ConnectionSlot)
     /// Removes a socket from the engine without closing it. It must have no unsent output and no splice. The only
     /// completion that follows is `detached`.
-    mutating func detach(_ slot: Slot)
+    mutating func detach(_ slot: ConnectionSlot)
     /// Returns the socket of a detached slot, after which the slot may be reused.
-    mutating func takeDetached(_ slot: Slot) -> DetachedSocket
+    mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket
     /// Records that another process also holds a descriptor of the socket, so that closing the slot must shut the
     /// connection down explicitly.
-    mutating func share(_ slot: Slot)
+    mutating func share(_ slot: ConnectionSlot)
     /// The socket's file descriptor, for queries only. Do not read, write or close it.
-    func descriptor(_ slot: Slot) -> Int32
+    func descriptor(_ slot: ConnectionSlot) -> Int32
     /// Whether all input that the engine has taken from the kernel has been reported by `next` or is buffered as
     /// unread.
     var isDrained: Bool { get }
     /// Hands the slot's batched sends to the kernel now, so that `unsentBytes` is exact.
-    mutating func settle(_ slot: Slot)
+    mutating func settle(_ slot: ConnectionSlot)
     /// The number of bytes that the kernel is known not to have accepted yet. If there are any, `sent` will be
     /// reported.
-    func unsentBytes(_ slot: Slot) -> Int
+    func unsentBytes(_ slot: ConnectionSlot) -> Int
     /// Whether the engine can queue another send, even if one is already pending.
-    func hasRoomToSend(_ slot: Slot) -> Bool
+    func hasRoomToSend(_ slot: ConnectionSlot) -> Bool
     /// Whether data or an EOF may be waiting to be received.
-    func mayHaveInput(_ slot: Slot) -> Bool
+    func mayHaveInput(_ slot: ConnectionSlot) -> Bool
     /// Frees pooled buffers that stayed unused since the last call.
     mutating func tidy()
     /// Ends all kernel operations of the engine. This must be the last call, made on the thread that called `wait`.
     mutating func stop()
-    func localAddress(_ slot: Slot) -> SocketAddress?
+    func localAddress(_ slot: ConnectionSlot) -> SocketAddress?
     /// The number of sent bytes that the peer's TCP stack has acknowledged since the connection was opened.
-    func acknowledgedBytes(_ slot: Slot) -> UInt64
+    func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64
 }
 
-package enum CloseManner {
+package enum CloseMode {
     /// An ordinary close(2), which normally sends FIN.
     case orderly
     /// Sends RST, which frees all kernel resources at once and leaves no TIME_WAIT entry.

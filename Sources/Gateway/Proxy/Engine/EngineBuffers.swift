@@ -12,11 +12,11 @@ struct EngineBuffers: ~Copyable {
 
     /// The position in the scratch buffer, just after the headroom, at which received bytes are stored.
     @inline(__always)
-    var data: UnsafeMutableRawPointer { scratch + Scratch.headroom }
+    var data: UnsafeMutableRawPointer { scratch + ScratchBuffer.headroom }
 
     /// Moves all unread bytes of a channel to `target`, and returns their count.
     @inline(__always)
-    mutating func takeUnread(_ channel: UnsafeMutablePointer<Channel>, to target: UnsafeMutableRawPointer) -> Int {
+    mutating func takeUnread(_ channel: UnsafeMutablePointer<SocketChannel>, to target: UnsafeMutableRawPointer) -> Int {
         let count = Int(channel.pointee.unread.count)
         if count == 0 { return 0 }
         target.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: count)
@@ -26,12 +26,12 @@ struct EngineBuffers: ~Copyable {
 
     /// Preserves `bytes` beyond the current call. Short data is copied. Long data inside the scratch buffer takes over
     /// that buffer, and the engine gets a new one.
-    mutating func keep(_ rest: UnsafeRawBufferPointer) -> HeldBytes {
+    mutating func keep(_ rest: UnsafeRawBufferPointer) -> PooledBuffer {
         let offset = rest.baseAddress! - UnsafeRawPointer(scratch)
-        if rest.count <= BufferPool.smallCapacity || offset < 0 || offset >= Scratch.total {
+        if rest.count <= BufferPool.smallCapacity || offset < 0 || offset >= ScratchBuffer.total {
             return pool.hold(copyOf: rest)
         }
-        let held = HeldBytes(base: scratch, start: offset, count: rest.count, size: .large)
+        let held = PooledBuffer(base: scratch, start: offset, count: rest.count, size: .large)
         scratch = pool.takeLarge()
         return held
     }

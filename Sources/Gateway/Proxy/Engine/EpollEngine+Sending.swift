@@ -3,7 +3,7 @@ import Glibc
 import Posix
 
 extension EpollEngine {
-    package mutating func send(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
+    package mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
         let channel = channels + Int(slot.index)
         // A slot may have only one send per batch: if the first were short, a second one would overtake its remainder.
         if channel.pointee.batch == batch.number {
@@ -47,11 +47,11 @@ extension EpollEngine {
             }
             let closes = channel.pointee.flags.contains(.closesWhenSent)
             if let together, !closes {
-                wasSent(entry.bytes, Int(together[place]), Slot(entry.index), channel)
+                wasSent(entry.bytes, Int(together[place]), ConnectionSlot(entry.index), channel)
                 place += 1
             } else {
                 let sent = write(entry.bytes, to: channel.pointee.descriptor, endFollows: closes)
-                wasSent(entry.bytes, sent, Slot(entry.index), channel)
+                wasSent(entry.bytes, sent, ConnectionSlot(entry.index), channel)
             }
         }
         batch.reset()
@@ -76,7 +76,7 @@ extension EpollEngine {
     /// socket if that was requested.
     @inline(__always)
     private mutating func wasSent(
-        _ bytes: UnsafeRawBufferPointer, _ sent: Int, _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>
+        _ bytes: UnsafeRawBufferPointer, _ sent: Int, _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>
     ) {
         let closes = channel.pointee.flags.contains(.closesWhenSent)
         if sent == bytes.count {
@@ -103,7 +103,7 @@ extension EpollEngine {
     }
 
     /// Sends the output that was waiting for the socket to become writable.
-    mutating func flush(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
+    mutating func flush(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         let bytes = channel.pointee.outbox.bytes
         let sent = write(bytes, to: channel.pointee.descriptor, endFollows: false)
         guard sent >= 0 || sent == -Int(EAGAIN) else { return flushFailed(slot, channel, code: Int32(-sent)) }
@@ -120,8 +120,8 @@ extension EpollEngine {
     }
 
     private mutating func flushFailed(
-        _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>, code: Int32
-    ) -> Completion? {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>, code: Int32
+    ) -> EngineCompletion? {
         if channel.pointee.flags.contains(.closesWhenSent) {
             release(slot, channel)
             return nil
@@ -133,23 +133,23 @@ extension EpollEngine {
     }
 
     @inline(__always)
-    package mutating func settle(_ slot: Slot) {
+    package mutating func settle(_ slot: ConnectionSlot) {
         if channels[Int(slot.index)].batch == batch.number { sendBatch() }
     }
 
     @inline(__always)
-    package func unsentBytes(_ slot: Slot) -> Int { channels[Int(slot.index)].unsentBytes }
+    package func unsentBytes(_ slot: ConnectionSlot) -> Int { channels[Int(slot.index)].unsentBytes }
 
     @inline(__always)
-    package func hasRoomToSend(_ slot: Slot) -> Bool { channels[Int(slot.index)].backlog.isEmpty }
+    package func hasRoomToSend(_ slot: ConnectionSlot) -> Bool { channels[Int(slot.index)].backlog.isEmpty }
 
-    package mutating func finishSending(_ slot: Slot) {
+    package mutating func finishSending(_ slot: ConnectionSlot) {
         settle(slot)
         let channel = channels + Int(slot.index)
         channel.pointee.finishSending()
     }
 
-    package mutating func close(_ slot: Slot, _ manner: CloseManner) {
+    package mutating func close(_ slot: ConnectionSlot, _ manner: CloseMode) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
         channel.pointee.flags.remove(.closesWhenSent)
@@ -158,7 +158,7 @@ extension EpollEngine {
         release(slot, channel)
     }
 
-    package mutating func closeWhenSent(_ slot: Slot) {
+    package mutating func closeWhenSent(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open), "the slot is not open")
         if channel.pointee.batch == batch.number || unsentBytes(slot) > 0 {
@@ -168,7 +168,7 @@ extension EpollEngine {
         }
     }
 
-    private mutating func release(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) {
+    private mutating func release(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.splice != 0 { splices.end(Int(channel.pointee.splice), channels) }
         channel.pointee.prepareToClose(.orderly)
         _ = Glibc.close(channel.pointee.descriptor)

@@ -1,5 +1,5 @@
 extension EpollEngine {
-    package mutating func splice(_ source: Slot, to target: Slot, count: UInt64) -> Bool {
+    package mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
         settle(target)
         let (from, to) = (channels + Int(source.index), channels + Int(target.index))
         precondition(from.pointee.unread.isEmpty, "unread bytes must be consumed before a splice")
@@ -10,11 +10,11 @@ extension EpollEngine {
         return true
     }
 
-    package func unsplicedBytes(_ source: Slot) -> UInt64 { splices.remaining(from: channels[Int(source.index)]) }
+    package func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 { splices.remaining(from: channels[Int(source.index)]) }
 
-    package func isSpliceHeldUp(_ source: Slot) -> Bool { splices.isHeldUp(channels[Int(source.index)]) }
+    package func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool { splices.isHeldUp(channels[Int(source.index)]) }
 
-    mutating func move(_ number: Int) -> Completion? {
+    mutating func move(_ number: Int) -> EngineCompletion? {
         let source = splices[number].source
         switch splices.advance(number, channels) {
         case .ended(let completion): return completion

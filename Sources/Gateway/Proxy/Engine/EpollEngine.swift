@@ -12,7 +12,7 @@ package struct EpollEngine: ~Copyable, Engine {
     private static let firstListener = wakeIndex - UInt32(ListenerID.maximum)
 
     private let poller: Poller
-    let channels: UnsafeMutablePointer<Channel>
+    let channels: UnsafeMutablePointer<SocketChannel>
     private let capacity: Int
     private var listeners: ListenerTable
     private var ready = ReadyList()
@@ -33,7 +33,7 @@ package struct EpollEngine: ~Copyable, Engine {
         self.wake = wake
         self.capacity = capacity
         // calloc does not touch the pages of a large allocation, so slots that are never used cost no memory.
-        channels = calloc(capacity, MemoryLayout<Channel>.stride)!.bindMemory(to: Channel.self, capacity: capacity)
+        channels = calloc(capacity, MemoryLayout<SocketChannel>.stride)!.bindMemory(to: SocketChannel.self, capacity: capacity)
         sends = memory.hasSubmitRing ? clinux_sends_open() : nil
         listeners = ListenerTable()
         buffers = EngineBuffers(memory)
@@ -59,11 +59,11 @@ package struct EpollEngine: ~Copyable, Engine {
         let count = try poller.wait(timeoutMilliseconds: timeout)
         for position in 0..<count {
             let event = poller.event(position)
-            note(Token(raw: event.token), event.readiness)
+            note(EpollToken(raw: event.token), event.readiness)
         }
     }
 
-    private mutating func note(_ token: Token, _ readiness: Readiness) {
+    private mutating func note(_ token: EpollToken, _ readiness: Readiness) {
         let index = token.slot.index
         if index == EpollEngine.wakeIndex {
             isWoken = true
@@ -77,7 +77,7 @@ package struct EpollEngine: ~Copyable, Engine {
         }
     }
 
-    package mutating func next() -> Completion? {
+    package mutating func next() -> EngineCompletion? {
         if isWoken {
             isWoken = false
             return .woken
@@ -90,9 +90,9 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     /// Performs the most urgent pending work of a slot from the ready list.
-    private mutating func step(_ index: UInt32) -> Completion? {
+    private mutating func step(_ index: UInt32) -> EngineCompletion? {
         let channel = channels + Int(index)
-        let slot = Slot(index)
+        let slot = ConnectionSlot(index)
         if channel.pointee.flags.contains(.closing) {
             channel.pointee.flags = []
             return .closed(slot)
@@ -129,7 +129,7 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     @inline(__always)
-    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
+    mutating func enqueue(_ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         if channel.pointee.flags.contains(.queued) { return }
         channel.pointee.flags.insert(.queued)
         ready.append(index, channels)
@@ -171,44 +171,44 @@ package struct EpollEngine: ~Copyable, Engine {
         if let descriptor = listeners.remove(listener) { poller.remove(descriptor) }
     }
 
-    package mutating func adopt(_ descriptor: Int32, as slot: Slot) throws(SystemError) {
+    package mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) {
         try register(FileDescriptor(owning: descriptor), as: slot, flags: .open)
     }
 
-    package mutating func connect(_ slot: Slot, to address: SocketAddress) throws(SystemError) {
+    package mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
         let socket = try Socket.startConnecting(to: address)
         try register(socket, as: slot, flags: [.open, .connecting])
     }
 
     private mutating func register(
-        _ socket: consuming FileDescriptor, as slot: Slot, flags: Channel.Flags
+        _ socket: consuming FileDescriptor, as slot: ConnectionSlot, flags: SocketChannel.Flags
     ) throws(SystemError) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags == [], "the slot is still in use")
-        let token = Token(slot, generation: channel.pointee.generation)
+        let token = EpollToken(slot, generation: channel.pointee.generation)
         try poller.add(socket.raw, [.read, .write, .peerClosed, .edgeTriggered], token: token.raw)
         channel.pointee.descriptor = socket.take()
         channel.pointee.flags = flags
     }
 
-    private mutating func finishConnecting(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
+    private mutating func finishConnecting(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         channel.pointee.flags.contains(.writable) ? channel.pointee.finishConnecting(slot) : nil
     }
 
     @inline(__always)
-    package mutating func receive(_ slot: Slot, limit: Int) { wantReceive(slot, limit, []) }
+    package mutating func receive(_ slot: ConnectionSlot, limit: Int) { wantReceive(slot, limit, []) }
 
-    package mutating func receiveMore(_ slot: Slot) {
+    package mutating func receiveMore(_ slot: ConnectionSlot) {
         wantReceive(slot, channels[Int(slot.index)].roomForMore, .wantsMore)
     }
 
-    private mutating func wantReceive(_ slot: Slot, _ limit: Int, _ more: Channel.Flags) {
+    private mutating func wantReceive(_ slot: ConnectionSlot, _ limit: Int, _ more: SocketChannel.Flags) {
         let channel = channels + Int(slot.index)
         channel.pointee.wantReceive(limit: limit, more)
         if channel.pointee.canReceive { enqueue(slot.index, channel) }
     }
 
-    package mutating func unread(_ slot: Slot, _ bytes: UnsafeRawBufferPointer) {
+    package mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.unread.isEmpty, "unread may be called only once per receive")
         if bytes.isEmpty { return }
@@ -217,7 +217,7 @@ package struct EpollEngine: ~Copyable, Engine {
 
     /// Handles a reused connection that appears readable before its first send. Reports `reuseFailed` if there really
     /// is input, since the readiness event may be stale.
-    private mutating func spokeFirst(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
+    private mutating func spokeFirst(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         guard channel.pointee.hasInput() else {
             channel.pointee.flags.remove(.readable)
             return nil
@@ -228,15 +228,15 @@ package struct EpollEngine: ~Copyable, Engine {
     }
 
     /// Completes a pending receive from the unread bytes, the socket, or both.
-    private mutating func fill(_ slot: Slot, _ channel: UnsafeMutablePointer<Channel>) -> Completion? {
-        let data = buffers.scratch + Scratch.headroom
+    private mutating func fill(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
+        let data = buffers.scratch + ScratchBuffer.headroom
         if !channel.pointee.unread.isEmpty && !channel.pointee.flags.contains(.wantsMore) {
             let count = buffers.takeUnread(channel, to: data)
             return received(slot, channel, UnsafeMutableRawBufferPointer(start: data, count: count))
         }
         let held = Int(channel.pointee.unread.count)
         var limit = Int(channel.pointee.receiveLimit)
-        if buffers.pool.isShort { limit = min(limit, Scratch.headCapacity) }
+        if buffers.pool.isShort { limit = min(limit, ScratchBuffer.headCapacity) }
         let count = clinux_receive(channel.pointee.descriptor, data, limit)
         if count > 0 {
             budget.take(bytes: count)
@@ -262,8 +262,8 @@ package struct EpollEngine: ~Copyable, Engine {
 
     @inline(__always)
     private mutating func received(
-        _ slot: Slot, _ channel: UnsafeMutablePointer<Channel>, _ bytes: UnsafeMutableRawBufferPointer
-    ) -> Completion {
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<SocketChannel>, _ bytes: UnsafeMutableRawBufferPointer
+    ) -> EngineCompletion {
         channel.pointee.flags.remove(.wantsReceive)
         // The FIN arrived with these bytes, and edge-triggered epoll will not report it again.
         if channel.pointee.hasUntoldEnd { enqueue(slot.index, channel) }
@@ -272,21 +272,21 @@ package struct EpollEngine: ~Copyable, Engine {
 
     /// Does nothing, because every socket is permanently registered for EPOLLRDHUP.
     @inline(__always)
-    package mutating func watch(_ slot: Slot) {}
+    package mutating func watch(_ slot: ConnectionSlot) {}
 
     @inline(__always)
-    package mutating func resume(_ slot: Slot) {
+    package mutating func resume(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         channel.pointee.flags.insert(.resumed)
     }
 
-    package func isMute(_ slot: Slot) -> Bool { channels[Int(slot.index)].flags.contains(.mute) }
+    package func isMute(_ slot: ConnectionSlot) -> Bool { channels[Int(slot.index)].flags.contains(.mute) }
 
     package mutating func tidy() { buffers.pool.tidy() }
 
     package mutating func stop() { sendBatch() }
 
-    package mutating func detach(_ slot: Slot) {
+    package mutating func detach(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         precondition(channel.pointee.flags.contains(.open) && unsentBytes(slot) == 0, "the slot is closed or has unsent bytes")
         poller.remove(channel.pointee.descriptor)
@@ -294,30 +294,30 @@ package struct EpollEngine: ~Copyable, Engine {
         enqueue(slot.index, channel)
     }
 
-    package mutating func takeDetached(_ slot: Slot) -> DetachedSocket {
+    package mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket {
         let channel = channels + Int(slot.index)
         return channel.pointee.detach(&buffers.pool)
     }
 
     @inline(__always)
-    package func mayHaveInput(_ slot: Slot) -> Bool {
+    package func mayHaveInput(_ slot: ConnectionSlot) -> Bool {
         channels[Int(slot.index)].flags.contains(.readable) || !channels[Int(slot.index)].unread.isEmpty
     }
 
-    package mutating func share(_ slot: Slot) {
+    package mutating func share(_ slot: ConnectionSlot) {
         let channel = channels + Int(slot.index)
         channel.pointee.flags.insert(.shared)
     }
 
-    package func descriptor(_ slot: Slot) -> Int32 { channels[Int(slot.index)].descriptor }
+    package func descriptor(_ slot: ConnectionSlot) -> Int32 { channels[Int(slot.index)].descriptor }
 
     package var isDrained: Bool { true }
 
-    package func localAddress(_ slot: Slot) -> SocketAddress? {
+    package func localAddress(_ slot: ConnectionSlot) -> SocketAddress? {
         Socket.localAddress(of: channels[Int(slot.index)].descriptor)
     }
 
-    package func acknowledgedBytes(_ slot: Slot) -> UInt64 {
+    package func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 {
         clinux_acknowledged_bytes(channels[Int(slot.index)].descriptor)
     }
 }

@@ -96,7 +96,7 @@ struct ListenerTable {
         }
     }
 
-    mutating func next() -> Completion? {
+    mutating func next() -> EngineCompletion? {
         while position < listeners.count {
             if let completion = acceptOne(position) { return completion }
             position += 1
@@ -104,7 +104,7 @@ struct ListenerTable {
         return nil
     }
 
-    private mutating func acceptOne(_ index: Int) -> Completion? {
+    private mutating func acceptOne(_ index: Int) -> EngineCompletion? {
         guard listeners[index].acceptsLeft > 0 else { return nil }
         listeners[index].acceptsLeft -= 1
         var peer = SocketAddress(ip: IPAddress(v4: 0), port: 0)

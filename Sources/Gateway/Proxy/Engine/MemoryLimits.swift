@@ -29,7 +29,7 @@ package struct MemoryLimits: Sendable {
 ///
 /// Received bytes are stored after some headroom, so that a message head can be rewritten in front of the body that
 /// arrived with it, and both go out in one send.
-package enum Scratch {
+package enum ScratchBuffer {
     package static let headroom = 80 << 10
     package static let capacity = 256 << 10
     /// Space after the received bytes for the CRLF that ends a chunk, the last chunk and an empty trailer section.

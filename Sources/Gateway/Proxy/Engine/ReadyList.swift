@@ -8,14 +8,14 @@ struct ReadyList {
     var isEmpty: Bool { first == ReadyList.end }
 
     @inline(__always)
-    mutating func append(_ index: UInt32, _ channels: UnsafeMutablePointer<Channel>) {
+    mutating func append(_ index: UInt32, _ channels: UnsafeMutablePointer<SocketChannel>) {
         channels[Int(index)].nextReady = ReadyList.end
         if isEmpty { first = index } else { channels[Int(last)].nextReady = index }
         last = index
     }
 
     @inline(__always)
-    mutating func popFirst(_ channels: UnsafeMutablePointer<Channel>) -> UInt32? {
+    mutating func popFirst(_ channels: UnsafeMutablePointer<SocketChannel>) -> UInt32? {
         if isEmpty { return nil }
         let index = first
         first = channels[Int(index)].nextReady

@@ -57,7 +57,7 @@ struct SendBatch: ~Copyable {
 
     /// Adds a send for a channel, copying its bytes. `hasRoom` must be true.
     @inline(__always)
-    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<Channel>) {
+    mutating func add(_ bytes: UnsafeRawBufferPointer, _ index: UInt32, _ channel: UnsafeMutablePointer<SocketChannel>) {
         let start = storage + used
         start.copyMemory(from: bytes.baseAddress!, byteCount: bytes.count)
         used += bytes.count
@@ -79,7 +79,7 @@ struct SendBatch: ~Copyable {
     /// Appends `bytes` to the channel's send in this batch. Returns false if another send was added after it, the
     /// result would be too long, or the batch is already written.
     @inline(__always)
-    mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<Channel>) -> Bool {
+    mutating func extend(_ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>) -> Bool {
         let place = Int(channel.pointee.batchPlace)
         let entry = entries[place]
         let end = entry.bytes.baseAddress! + entry.bytes.count
@@ -94,14 +94,14 @@ struct SendBatch: ~Copyable {
     }
 
     @inline(__always)
-    func bytes(of channel: UnsafeMutablePointer<Channel>) -> UnsafeRawBufferPointer {
+    func bytes(of channel: UnsafeMutablePointer<SocketChannel>) -> UnsafeRawBufferPointer {
         entries[Int(channel.pointee.batchPlace)].bytes
     }
 
     /// Checks all reused connections in the batch with one poll(2), and marks those with unsolicited input as tainted.
     ///
     /// - Parameter taintAll: True if input may have gone unnoticed on any of the connections.
-    mutating func muteSpeakers(_ channels: UnsafeMutablePointer<Channel>, isUnsure: Bool = false) {
+    mutating func muteSpeakers(_ channels: UnsafeMutablePointer<SocketChannel>, isUnsure: Bool = false) {
         var count = 0
         for position in 0..<toBackends {
             let channel = channels + Int(entries[position].index)
@@ -142,7 +142,7 @@ extension EngineBuffers {
     /// applies and the caller can send now.
     @inline(__always)
     mutating func queue(
-        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<Channel>
+        _ bytes: UnsafeRawBufferPointer, _ channel: UnsafeMutablePointer<SocketChannel>
     ) -> SendOutcome? {
         if !channel.pointee.outbox.isEmpty {
             precondition(channel.pointee.backlog.isEmpty, "one send at a time")
@@ -158,7 +158,7 @@ extension EngineBuffers {
     }
 
     /// Removes `sent` bytes from the front of the outbox. Returns false if no output remains.
-    mutating func advance(_ channel: UnsafeMutablePointer<Channel>, by sent: Int) -> Bool {
+    mutating func advance(_ channel: UnsafeMutablePointer<SocketChannel>, by sent: Int) -> Bool {
         channel.pointee.outbox.removeFirst(sent)
         if channel.pointee.outbox.isEmpty {
             pool.giveBack(&channel.pointee.outbox)
@@ -167,7 +167,7 @@ extension EngineBuffers {
         return !channel.pointee.outbox.isEmpty
     }
 
-    mutating func giveBackAll(_ channel: UnsafeMutablePointer<Channel>) {
+    mutating func giveBackAll(_ channel: UnsafeMutablePointer<SocketChannel>) {
         pool.giveBack(&channel.pointee.outbox)
         pool.giveBack(&channel.pointee.backlog)
         pool.giveBack(&channel.pointee.unread)

@@ -5,7 +5,7 @@ import Glibc
 struct Splice {
     let source: UInt32
     let target: UInt32
-    fileprivate(set) var pipe: Pipe
+    fileprivate(set) var pipe: KernelPipe
     var unread: UInt64
     var held = 0
 
@@ -16,7 +16,7 @@ struct Splice {
     var awaitsTarget: Bool { held > 0 }
 
     /// Moves bytes from the source socket into the pipe. Returns a completion on EOF or error.
-    fileprivate mutating func fill(_ channel: UnsafeMutablePointer<Channel>) -> Completion? {
+    fileprivate mutating func fill(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         guard awaitsSource, channel.pointee.flags.contains(.readable) else { return nil }
         let wanted = Int(min(unread, UInt64(pipe.capacity - held)))
         let count = clinux_splice(channel.pointee.descriptor, pipe.writeEnd, wanted)
@@ -27,7 +27,7 @@ struct Splice {
         }
         // Deliver the bytes that are still in the pipe before reporting the EOF or error.
         if held > 0 { return nil }
-        if count == 0 { return .receivedEnd(Slot(source)) }
+        if count == 0 { return .receivedEnd(ConnectionSlot(source)) }
         switch errno {
         case EAGAIN:
             channel.pointee.flags.remove(.readable)
@@ -35,12 +35,12 @@ struct Splice {
         case EINTR: return nil
         default:
             channel.pointee.flags.insert(.errorReported)
-            return .receiveFailed(Slot(source), code: errno)
+            return .receiveFailed(ConnectionSlot(source), code: errno)
         }
     }
 
     /// Moves bytes from the pipe into the target socket. Returns a completion on error.
-    fileprivate mutating func drain(_ channel: UnsafeMutablePointer<Channel>) -> Completion? {
+    fileprivate mutating func drain(_ channel: UnsafeMutablePointer<SocketChannel>) -> EngineCompletion? {
         guard awaitsTarget, channel.pointee.flags.contains(.writable) else { return nil }
         let count = clinux_splice(pipe.readEnd, channel.pointee.descriptor, held)
         if count > 0 {
@@ -52,21 +52,21 @@ struct Splice {
             channel.pointee.flags.remove(.writable)
             return nil
         case EINTR: return nil
-        default: return .sendFailed(Slot(target), code: errno)
+        default: return .sendFailed(ConnectionSlot(target), code: errno)
         }
     }
 }
 
 enum SpliceProgress {
     /// The splice has completed or failed. A completed splice has already been removed from the table.
-    case ended(Completion)
+    case ended(EngineCompletion)
     /// The splice could continue, but has used up its byte budget for this turn.
     case moving
     /// The splice is waiting for its source to become readable or its target to become writable.
     case waiting
 }
 
-struct Pipe {
+struct KernelPipe {
     let readEnd: Int32
     let writeEnd: Int32
     let capacity: Int
@@ -84,7 +84,7 @@ struct SpliceTable: ~Copyable {
 
     private var splices = [Splice?](repeating: nil, count: maximum)
     private var free = Array(1...maximum)
-    private var spare: [Pipe] = []
+    private var spare: [KernelPipe] = []
 
     deinit {
         for pipe in spare { SpliceTable.close(pipe) }
@@ -93,7 +93,7 @@ struct SpliceTable: ~Copyable {
 
     /// Starts a splice of `count` bytes. Returns false if too many are active or no pipe can be created.
     mutating func begin(
-        from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<Channel>
+        from source: UInt32, to target: UInt32, count: UInt64, _ channels: UnsafeMutablePointer<SocketChannel>
     ) -> Bool {
         guard !free.isEmpty, let pipe = spare.popLast() ?? SpliceTable.open() else { return false }
         let number = free.removeLast()
@@ -104,25 +104,25 @@ struct SpliceTable: ~Copyable {
     }
 
     /// The number of bytes that the splice from `source` has yet to move, or 0 if there is no splice.
-    func remaining(from source: Channel) -> UInt64 {
+    func remaining(from source: SocketChannel) -> UInt64 {
         source.splice == 0 ? 0 : splices[Int(source.splice) - 1]!.remaining
     }
 
-    func isHeldUp(_ source: Channel) -> Bool {
+    func isHeldUp(_ source: SocketChannel) -> Bool {
         source.splice != 0 && splices[Int(source.splice) - 1]!.awaitsTarget
     }
 
     /// Moves as many bytes of the splice as possible without blocking.
-    mutating func advance(_ number: Int, _ channels: UnsafeMutablePointer<Channel>) -> SpliceProgress {
+    mutating func advance(_ number: Int, _ channels: UnsafeMutablePointer<SocketChannel>) -> SpliceProgress {
         var splice = self[number]
         let (source, target) = (channels + Int(splice.source), channels + Int(splice.target))
         var share = SpliceTable.share
-        var completion: Completion?
+        var completion: EngineCompletion?
         var moves = true
         while completion == nil, share > 0, moves {
             let (before, heldBefore) = (splice.remaining, splice.held)
             completion = splice.fill(source) ?? splice.drain(target)
-            if completion == nil && splice.remaining == 0 { completion = .spliced(Slot(splice.source)) }
+            if completion == nil && splice.remaining == 0 { completion = .spliced(ConnectionSlot(splice.source)) }
             moves = splice.remaining != before || splice.held != heldBefore
             share -= Int(before - splice.remaining)
         }
@@ -143,7 +143,7 @@ struct SpliceTable: ~Copyable {
     }
 
     /// Removes a splice from the table. Its pipe is reused only if it is empty.
-    mutating func end(_ number: Int, _ channels: UnsafeMutablePointer<Channel>) {
+    mutating func end(_ number: Int, _ channels: UnsafeMutablePointer<SocketChannel>) {
         let splice = self[number]
         channels[Int(splice.source)].splice = 0
         channels[Int(splice.target)].splice = 0
@@ -156,11 +156,11 @@ struct SpliceTable: ~Copyable {
         }
     }
 
-    private static func open() -> Pipe? {
+    private static func open() -> KernelPipe? {
         var ends: [Int32] = [-1, -1]
         guard clinux_pipe(&ends) == 0 else { return nil }
         let capacity = clinux_set_pipe_capacity(ends[1], Int32(pipeCapacity))
-        let pipe = Pipe(readEnd: ends[0], writeEnd: ends[1], capacity: Int(capacity))
+        let pipe = KernelPipe(readEnd: ends[0], writeEnd: ends[1], capacity: Int(capacity))
         if capacity > 0 { return pipe }
         // The pipe cannot be enlarged because the user's pipe quota is exhausted. Copying is faster than splicing
         // through the two pages that remain.
@@ -168,7 +168,7 @@ struct SpliceTable: ~Copyable {
         return nil
     }
 
-    private static func close(_ pipe: Pipe) {
+    private static func close(_ pipe: KernelPipe) {
         _ = Glibc.close(pipe.readEnd)
         _ = Glibc.close(pipe.writeEnd)
     }

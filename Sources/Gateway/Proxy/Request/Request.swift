@@ -26,7 +26,7 @@ struct Request {
     }
 
     /// The state of a request that is queued for upstream capacity or a reachable backend, or that is suspended.
-    struct Wait {
+    struct WaitState {
         /// The ticket of a request that is not in the queue, because it is suspended or probes a backend without having
         /// waited.
         static let unplaced = UInt64.max
@@ -48,7 +48,7 @@ struct Request {
 
     var slot = RequestSlot.none
     /// The client connection or stream on which the request arrived, or `.none` once the request has ended.
-    var client: Slot
+    var client: ConnectionSlot
     var timer = Timer.none
     var exchange: Exchange
 
@@ -67,23 +67,23 @@ struct Request {
 
     /// The routing table that the request uses. Nil if its head could not be parsed, in which case it has no `plan` or
     /// `upstreamIndex` either.
-    var table: UnsafeMutablePointer<AdoptedTable>?
+    var table: UnsafeMutablePointer<WorkerRoutingTable>?
     /// The plan of the matched route, or nil if no route matched. It is owned by `planTable` if that is set, and
     /// otherwise by `table`.
     var plan: UnsafePointer<RoutePlan>?
     /// The routing table that originally matched the request. It is only set once the request has moved to a newer
     /// table.
-    var planTable: UnsafeMutablePointer<AdoptedTable>?
+    var planTable: UnsafeMutablePointer<WorkerRoutingTable>?
     /// The encoded `RequestVariables` that the route's templates use.
-    var facts = HeldBytes.none
+    var facts = PooledBuffer.none
     /// The authenticated consumer, if the route requires one. It is owned by `token` or by the table that routed the
     /// request.
-    var consumer: UnsafePointer<KnownConsumer>?
+    var consumer: UnsafePointer<CompiledConsumer>?
     /// The verified token that owns `consumer`, if any. It is retained until the request ends.
     var token: Unmanaged<VerifiedToken>?
     /// The result of the credential check for which the request was suspended.
     var credentialVerdict = CredentialVerdict.unknown
-    var forwardVerdict = ForwardVerdict.unknown
+    var forwardVerdict = ForwardAuthVerdict.unknown
     /// The number of the route's token issuers for which a key refresh has already been tried or is unnecessary.
     var issuersPassed: UInt8 = 0
     /// The index of the token issuer whose keys the request is waiting for.
@@ -92,7 +92,7 @@ struct Request {
     var hasIssuerFailed = false
     var limitsPassed: UInt8 = 0
     /// The decision of the next rate limit, if the request was suspended to wait for it.
-    var limitDecision = LimitDecision.unknown
+    var limitDecision = RateLimitDecision.unknown
     /// The key under which a concurrency limit counts this request until it ends, or 0 for none.
     var countedKey: UInt64 = 0
     /// Whether the request is a gRPC call, in which either side may send at any time.
@@ -101,7 +101,7 @@ struct Request {
     var isMirrorDue = false
     /// The content coding that is negotiated with the client, used if the response turns out to be compressible.
     var coding: ContentCoding?
-    var cacheUse = CacheUse.none
+    var cacheUse = CacheLookupStatus.none
     /// The index of the request's upstream in the `targets` of `table`, or -1 for none.
     var target: Int32 = -1
 
@@ -109,7 +109,7 @@ struct Request {
 
     /// The request as it is sent to backends, retained while a retry is possible. For a local response, this buffer
     /// holds extra response header lines instead.
-    var kept = HeldBytes.none
+    var kept = PooledBuffer.none
     var body = BodyDecoder(.none)
     /// Whether the entire request body has been consumed from the engine.
     var isBodyRead = true
@@ -124,11 +124,11 @@ struct Request {
 
     // MARK: - Backend attempts
 
-    var attempt = Attempt()
+    var attempt = BackendAttempt()
     /// The hedged attempt at a second backend. It exists only before `status` is set, and never shares a connection
     /// with `attempt`.
-    var second = Attempt()
-    var race = Hedge()
+    var second = BackendAttempt()
+    var race = HedgeStateMachine()
     var attempts = 0
     var tried = TriedBackends()
     /// The index of the backend that the sticky session cookie names, or -1 for none.
@@ -136,12 +136,12 @@ struct Request {
     var retryCost = RetryCost.none
     /// Whether the next attempt must open a new connection, because a pooled one turned out to be dead.
     var needsFreshConnection = false
-    var wait = Wait()
+    var wait = WaitState()
 
     // MARK: - Response
 
     /// The format of error responses to this client. If nil, it is derived from the head in `replayBuffer`.
-    var answerForm: AnswerForm?
+    var answerForm: LocalResponseFormat?
     /// The status code of the final response, or 0 before there is one.
     var status: UInt16 = 0
     var replyFraming = BodyFraming.none
@@ -149,9 +149,9 @@ struct Request {
     var isReplyEnded = false
     var compression = CompressionEffect.none
     /// The filter that compresses or caches the response body. Most responses have none.
-    var pipe: UnsafeMutablePointer<BodyPipe>?
+    var pipe: UnsafeMutablePointer<BodyFilter>?
 
-    init(_ exchange: Exchange, of address: IPAddress, on client: Slot) {
+    init(_ exchange: Exchange, of address: IPAddress, on client: ConnectionSlot) {
         self.exchange = exchange
         self.address = address
         self.client = client
@@ -176,9 +176,9 @@ struct Request {
     var awaitsContinue: Bool { !isBodyRead && !isBodyDue && exchange.request.expectsContinue }
 
     /// The values that templates can refer to, or nil if the route did not record any.
-    var knownFacts: RequestFacts? {
+    var knownFacts: RequestVariables? {
         if facts.base == nil { return nil }
-        var known = RequestFacts(facts.bytes)
+        var known = RequestVariables(facts.bytes)
         if let consumer { known.consumer = consumer.pointee.name }
         return known
     }

@@ -19,12 +19,12 @@ enum KeepAliveField {
 
     private static func timeout(_ bytes: RawSpan, _ value: ByteSlice) -> UInt64? {
         var position = value.start
-        while let element = ListElements.next(bytes, at: &position, to: value.end) {
-            let name = ByteSlice(from: element.start, to: min(Scan.tokenEnd(bytes, from: element.start), element.end))
-            guard Scan.matches(bytes, name, "timeout"), name.end < element.end else { continue }
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            let name = ByteSlice(from: element.start, to: min(ByteScanner.tokenEnd(bytes, from: element.start), element.end))
+            guard ByteScanner.matches(bytes, name, "timeout"), name.end < element.end else { continue }
             var seconds: UInt64 = 0
             for index in (name.end + 1)..<element.end {
-                let digit = Scan.byte(bytes, index) &- 0x30
+                let digit = ByteScanner.byte(bytes, index) &- 0x30
                 guard digit < 10 else { return nil }
                 seconds = min(seconds * 10 + UInt64(digit), 1_000_000)
             }

@@ -91,13 +91,13 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private func count(_ request: UnsafeMutablePointer<Request>) {
         if let plan = request.pointee.plan {
-            RouteCells(plan.pointee.cells, worker: index).count(
+            RouteCounters(plan.pointee.cells, worker: index).count(
                 status: request.pointee.status, duration: now - request.pointee.startedAt)
         }
         guard let route = request.pointee.route, request.pointee.cacheUse != .hit || request.pointee.attempts > 0 else {
             return
         }
-        UpstreamCells(route.pointee.cells, worker: index).count(
+        UpstreamCounters(route.pointee.cells, worker: index).count(
             status: request.pointee.status, request.pointee.exchange.failure?.failure,
             duration: now - request.pointee.startedAt, bytesReceived: request.pointee.receivedBytes,
             bytesSent: request.pointee.sentBytes)
@@ -105,6 +105,6 @@ extension Worker where E: ~Copyable {
 
     func countRetry(at route: UnsafePointer<UpstreamTable>) {
         counters.pointee.retries.increase()
-        UpstreamCells(route.pointee.cells, worker: index).countRetry()
+        UpstreamCounters(route.pointee.cells, worker: index).countRetry()
     }
 }

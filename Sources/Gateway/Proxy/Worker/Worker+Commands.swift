@@ -49,8 +49,8 @@ extension Worker where E: ~Copyable {
 
     private mutating func drain(until deadline: Instant) {
         beginDraining(until: deadline)
-        for index in clients.touchedSlots where clients[Slot(index)].pointee.isServed {
-            endSoon(Slot(index), clients[Slot(index)])
+        for index in clients.touchedSlots where clients[ConnectionSlot(index)].pointee.isServed {
+            endSoon(ConnectionSlot(index), clients[ConnectionSlot(index)])
         }
     }
 
@@ -59,7 +59,7 @@ extension Worker where E: ~Copyable {
         takesLateClients = !addresses.isEmpty && !endsIdle
         if addresses.isEmpty { return }
         for index in clients.touchedSlots {
-            let (slot, client) = (Slot(index), clients[Slot(index)])
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isServed, let own = engine.localAddress(slot), addresses.contains(own.ip) else {
                 continue
             }
@@ -95,12 +95,12 @@ extension Worker where E: ~Copyable {
     private mutating func abandon(_ listener: ListenerID) {
         closeListener(listener)
         for index in clients.touchedSlots {
-            let client = clients[Slot(index)]
+            let client = clients[ConnectionSlot(index)]
             guard client.pointee.listener == listener, client.pointee.isServed else { continue }
             if client.pointee.state == .carrying {
-                endAfterResponse(Slot(index), client)
+                endAfterResponse(ConnectionSlot(index), client)
             } else {
-                endSoon(Slot(index), client)
+                endSoon(ConnectionSlot(index), client)
             }
         }
     }
@@ -119,20 +119,20 @@ extension Worker where E: ~Copyable {
         if settings.proxies.isEmpty { awaitFirstRequest(slot) } else { awaitIntroduction(slot) }
     }
 
-    mutating func awaitFirstRequest(_ slot: Slot) {
+    mutating func awaitFirstRequest(_ slot: ConnectionSlot) {
         // A client that sends nothing or does not finish its TLS handshake is closed silently, like an idle connection.
         // Trusted proxies get more time, because they open connections in advance.
         let isProxy = tables.current.pointee.clients.trustedField(of: clients[slot].pointee.peer.ip) != nil
         let (head, keepAlive) = (clientTimeouts.requestHead, clientTimeouts.keepAlive)
         setTimer(.keepAlive, slot, isProxy ? max(head, keepAlive) : head)
         if listeners.settings(clients[slot].pointee.listener).takesHTTP2 { clients[slot].pointee.state = .greeting }
-        engine.receive(slot, limit: Scratch.headCapacity)
+        engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }
 
     /// Checks the connection limits and gives a client's socket a slot. Returns nil if the connection was refused.
     mutating func enter(
         _ descriptor: Int32, by settings: ListenerSettings, on listener: ListenerID, from peer: SocketAddress
-    ) -> Slot? {
+    ) -> ConnectionSlot? {
         guard admission.enter() else {
             refuse(descriptor)
             return nil

@@ -2,7 +2,7 @@ import Posix
 
 extension Worker where E: ~Copyable {
     @inline(__always)
-    mutating func setTimer(_ timer: ClientConnection.Timer, _ slot: Slot, _ delay: Nanoseconds) {
+    mutating func setTimer(_ timer: ClientConnection.Timer, _ slot: ConnectionSlot, _ delay: Nanoseconds) {
         let client = clients[slot]
         client.pointee.timer = timer
         timers.set(slot, at: now + delay)
@@ -15,7 +15,7 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    mutating func setTimer(_ timer: UpstreamConnection.Timer, upstream slot: Slot, _ delay: Nanoseconds) {
+    mutating func setTimer(_ timer: BackendConnection.Timer, upstream slot: ConnectionSlot, _ delay: Nanoseconds) {
         let upstream = upstreams[slot]
         upstream.pointee.timer = timer
         timers.set(slot, at: now + delay)
@@ -30,7 +30,7 @@ extension Worker where E: ~Copyable {
         if admissionDeadline <= now { stopAdmittingRequests() }
     }
 
-    private mutating func clientTimeout(_ slot: Slot) {
+    private mutating func clientTimeout(_ slot: ConnectionSlot) {
         let client = clients[slot]
         let timer = client.pointee.timer
         client.pointee.timer = .none
@@ -79,7 +79,7 @@ extension Worker where E: ~Copyable {
 
     /// Rearms the write timer if the client has read the minimum amount since the last check. Otherwise the client is
     /// dropped.
-    private mutating func writeTimeout(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    private mutating func writeTimeout(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let unsent = engine.unsentBytes(slot)
         if unsent == 0 { return }
         let taken = client.pointee.unsentAtCheck - unsent
@@ -96,7 +96,7 @@ extension Worker where E: ~Copyable {
 
     /// Rearms the splice timer if the splice has moved the minimum amount since the last check. Otherwise the side that
     /// it is waiting for times out.
-    private mutating func spliceTimeout(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
+    private mutating func spliceTimeout(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) {
         let moved = upstream.pointee.unsplicedAtCheck - engine.unsplicedBytes(slot)
         if moved > UInt64(clientTimeouts.leastBytes(in: clientTimeouts.write)) {
             awaitSplice(slot, upstream)
@@ -106,7 +106,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    private mutating func upstreamTimeout(_ slot: Slot) {
+    private mutating func upstreamTimeout(_ slot: ConnectionSlot) {
         let upstream = upstreams[slot]
         let timer = upstream.pointee.timer
         upstream.pointee.timer = .none

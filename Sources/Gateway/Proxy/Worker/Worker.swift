@@ -17,34 +17,34 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     let options: ProxyOptions
     /// Whether this is the peer cache worker, which serves other nodes instead of clients.
     let isDesk: Bool
-    let admission: ClientAdmission
+    let admission: ClientConnectionLimiter
     /// The counters of `options.limiter`, which all workers share.
-    let limits: LimitCounts
+    let limits: RateLimitStore
     let passwords: PasswordChecker
-    let tokenKeys: KeyFetcher
-    var knownTokens = KnownTokens()
+    let tokenKeys: JWKSFetcher
+    var knownTokens = VerifiedTokenCache()
     /// The recently verified passwords of `passwords`, which all workers share.
-    let knownPasswords: KnownPasswords
+    let knownPasswords: VerifiedPasswordCache
     var pauses: UInt64 = 0
     var accessLog: AccessLogger
-    var engine: StreamEngine<E>
-    var clients: Slab<ClientConnection, Slot>
-    var upstreams: Slab<UpstreamConnection, Slot>
+    var engine: HTTP2Layer<E>
+    var clients: Slab<ClientConnection, ConnectionSlot>
+    var upstreams: Slab<BackendConnection, ConnectionSlot>
     var requests: Slab<Request, RequestSlot>
-    var pool: UpstreamPool
-    var streamPool = StreamPool()
+    var pool: IdleConnectionPool
+    var streamPool = HTTP2ConnectionPool()
     /// The timers of client and backend connections.
-    var timers: TimerWheel<Slot>
+    var timers: TimerWheel<ConnectionSlot>
     var requestTimers: TimerWheel<RequestSlot>
-    var tables: AdoptedTables
+    var tables: WorkerRoutingTables
     /// The pool for replay buffers, long heads and other bytes that outlive a turn.
     var keptRequests: BufferPool
     let fields = FieldTable()
     /// The cache state of each request, indexed by request slot. An entry is initialized only while the request's
     /// `cacheStatus.hasContext` is true.
-    let courses: UnsafeMutablePointer<CacheCourse>
-    var pipes: PipePool
-    var piece = PieceBuffer()
+    let courses: UnsafeMutablePointer<CacheContext>
+    var pipes: BodyFilterPool
+    var piece = FilterOutputBuffer()
     var streams = 0
     var mirrors = 0
     var nodeFetches = 0
@@ -58,11 +58,11 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     var date = HTTPDate(.now())
     var dateUntil = Instant.zero
     var random: RandomSource
-    var traceRandom: TraceRandom
+    var traceRandom: TraceIDGenerator
     /// The current time, which is read once per turn.
     var now: Instant
     var listeners = WorkerListeners()
-    var introductionPace = LogPace()
+    var introductionPace = LogThrottle()
     /// The virtual addresses that are about to move to another node, so that their clients must reconnect.
     var retiring: Set<IPAddress> = []
     /// Whether new connections to `retiringAddresses` still reach this node.
@@ -72,13 +72,13 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     /// Whether `departure` has advanced from its announcement to actually detaching connections.
     var isDeparting = false
     /// The scan that stores idle connections with the guard, or nil if that is disabled.
-    var custody: WorkerCustody?
+    var custody: DescriptorStoreScanner?
     var nextCustodyLook = Instant.distantFuture
     /// Whether a connection was accepted or a request was started since the last turn, which makes a scan for the
     /// descriptor store necessary.
     var hasUnsettled = false
     /// The scan that publishes connections to other nodes, or nil if that is disabled.
-    var sharing: WorkerSharing?
+    var sharing: ConnectionSharingScanner?
     var isDraining = false
     var drainDeadline = Instant.distantFuture
     var admitsRequests = true
@@ -86,8 +86,8 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
 
     init(
         handle: WorkerHandle, peers: [WorkerHandle], options: ProxyOptions, table: RoutingTable,
-        admission: ClientAdmission,
-        accessLog: AccessLogQueue?, passwords: PasswordChecker, tokenKeys: KeyFetcher,
+        admission: ClientConnectionLimiter,
+        accessLog: AccessLogQueue?, passwords: PasswordChecker, tokenKeys: JWKSFetcher,
         seed: UInt64
     ) throws(SystemError) {
         self.handle = handle
@@ -112,26 +112,26 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         // Each client connection or stream has at most one request at a time.
         requests = Slab(firstIndex: 0, capacity: clientPlaces)
         courses = .allocate(capacity: clientPlaces)
-        pool = UpstreamPool(limit: limits.idlePerBackend)
+        pool = IdleConnectionPool(limit: limits.idlePerBackend)
         pool.adopt(table)
         streamPool.grow(to: table.runtimeIDBound)
-        tables = AdoptedTables(table, forNodes: options.desk != nil)
+        tables = WorkerRoutingTables(table, forNodes: options.desk != nil)
         now = .now()
         timers = TimerWheel(capacity: capacity, now: now)
         requestTimers = TimerWheel(capacity: clientPlaces, now: now)
         if let custody = options.custody {
-            self.custody = WorkerCustody(custody, worker: handle.index, of: options.workers)
+            self.custody = DescriptorStoreScanner(custody, worker: handle.index, of: options.workers)
             nextCustodyLook = now
         }
         if let sharing = options.sharing {
-            self.sharing = WorkerSharing(sharing, worker: handle.index, of: options.workers, at: now)
+            self.sharing = ConnectionSharingScanner(sharing, worker: handle.index, of: options.workers, at: now)
         }
         keptRequests = BufferPool(options.memory)
-        pipes = PipePool(limit: options.memory.compressors)
-        answerBuffer = .allocate(byteCount: OwnResponse.headRoom + OwnResponse.bodyRoom, alignment: 64)
+        pipes = BodyFilterPool(limit: options.memory.compressors)
+        answerBuffer = .allocate(byteCount: LocalResponseWriter.headRoom + LocalResponseWriter.bodyRoom, alignment: 64)
         random = RandomSource(seed: seed)
-        traceRandom = TraceRandom(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
-        engine = try StreamEngine<E>(
+        traceRandom = TraceIDGenerator(highSeed: .random(in: 0 ... .max), lowSeed: .random(in: 0 ... .max))
+        engine = try HTTP2Layer<E>(
             capacity: capacity, clients: clientPlaces, wake: handle.mailbox.descriptor, memory: options.memory,
             counters: counters)
     }
@@ -142,20 +142,20 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
         linesBuffer.deallocate()
         listeners.closeAll()
         // Only connections that were cut off by the drain deadline still hold a request.
-        for index in clients.touchedSlots { clients[Slot(index)].pointee.longHead.base?.deallocate() }
+        for index in clients.touchedSlots { clients[ConnectionSlot(index)].pointee.longHead.base?.deallocate() }
         for index in requests.touchedSlots {
             let request = requests[RequestSlot(index)]
             request.pointee.kept.base?.deallocate()
             request.pointee.facts.base?.deallocate()
             request.pointee.token?.release()
             request.pointee.logEntry?.deallocate()
-            if let pipe = request.pointee.pipe { PipePool.free(pipe) }
+            if let pipe = request.pointee.pipe { BodyFilterPool.free(pipe) }
             if request.pointee.cacheUse.hasCourse { courses[Int(index)].release() }
         }
         courses.deallocate()
         for index in upstreams.touchedSlots {
-            upstreams[Slot(index)].pointee.longHead.base?.deallocate()
-            upstreams[Slot(index)].pointee.nodeFetch?.release()
+            upstreams[ConnectionSlot(index)].pointee.longHead.base?.deallocate()
+            upstreams[ConnectionSlot(index)].pointee.nodeFetch?.release()
         }
     }
 
@@ -201,7 +201,7 @@ struct Worker<E: Engine & ~Copyable>: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func take(_ completion: Completion) {
+    private mutating func take(_ completion: EngineCompletion) {
         switch completion {
         case .received(let slot, let bytes):
             if clients.contains(slot) {

@@ -17,9 +17,9 @@ enum WorkerCommand: Sendable {
     /// `retire` command. With `closesIdle`, idle connections and tunnels are closed immediately.
     case retire(Set<IPAddress>, endsIdle: Bool)
     /// Wakes a request of this worker that is queued at an upstream.
-    case serve(WaitingLine.Waiter, UpstreamRuntime)
+    case serve(RequestQueue.Waiter, UpstreamRuntime)
     /// Resumes a suspended request of this worker with the result that it was waiting for.
-    case proceed(PausedRequest, PauseEnd)
+    case proceed(SuspendedRequest, SuspensionResult)
     /// Serves a connection from a peer that claims to be a cluster node and fetches from the cache for the clients of a
     /// listener.
     case takeVisitor(Int32, listener: UInt64)
@@ -30,7 +30,7 @@ enum WorkerCommand: Sendable {
     /// Ends a connection migration that has completed or was canceled.
     case stayed
     /// Continues serving connections that have migrated to this worker.
-    case takeIn([ArrivingConnection])
+    case takeIn([MigratedConnection])
     /// Hands listeners and client connections to the new process of an upgrade. Connections that cannot be transferred
     /// are served until the deadline.
     case leaveToNewProcess(DepartingConnections, until: Instant)

@@ -1,7 +1,7 @@
 import Posix
 
 /// The description of a request that a user passes to `gwnode explain`.
-package struct ExplainedRequest: Equatable, Sendable {
+package struct RequestToExplain: Equatable, Sendable {
     package var method: String
     /// The absolute URL, including scheme and host.
     package var url: String

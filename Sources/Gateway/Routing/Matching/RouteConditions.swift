@@ -1,12 +1,12 @@
 /// The properties of a request that route matching uses, apart from its header fields.
-struct MatchedRequest {
+struct RouteMatchInput {
     let head: RequestHead
     let source: UnsafeRawBufferPointer
     /// The hash of the name of the listener that accepted the request.
     let listener: UInt64
     /// The normalized request path, with `interpretation` applied.
     var path: UnsafeRawBufferPointer
-    var reading: Reading = []
+    var reading: PathInterpretation = []
     /// A preflight's `Access-Control-Request-Method`. If it is set, the preflight is matched as the actual request that
     /// will follow it.
     var announcedMethod: ByteSlice?
@@ -21,7 +21,7 @@ struct MatchedRequest {
 struct RouteConditions {
     /// The route settings from which conditions are compiled. Many routes have equal settings and share one compiled
     /// copy.
-    struct Source: Hashable {
+    struct Settings: Hashable {
         fileprivate let listeners: [String]
         fileprivate let match: RouteMatch
 
@@ -32,31 +32,31 @@ struct RouteConditions {
         }
     }
 
-    private struct Named {
+    private struct NamedMatcher {
         var name: UnsafeRawBufferPointer
-        var test: TextTest
+        var test: ValueMatcher
     }
 
     private let listeners: UnsafeBufferPointer<UInt64>
     private let methods: UnsafeBufferPointer<UnsafeRawBufferPointer>
-    private let path: PatternPlan?
-    private let headers: UnsafeBufferPointer<Named>
-    private let parameters: UnsafeBufferPointer<Named>
+    private let path: CompiledRegex?
+    private let headers: UnsafeBufferPointer<NamedMatcher>
+    private let parameters: UnsafeBufferPointer<NamedMatcher>
 
-    init(_ source: Source, in memory: PlanMemory) {
+    init(_ source: Settings, in memory: MemoryArena) {
         let match = source.match
-        func plan(_ conditions: [RouteMatch.Condition]) -> UnsafeBufferPointer<Named> {
-            memory.copy(conditions.map { Named(name: memory.copy($0.name), test: TextTest($0.test, in: memory)) })
+        func plan(_ conditions: [RouteMatch.Condition]) -> UnsafeBufferPointer<NamedMatcher> {
+            memory.copy(conditions.map { NamedMatcher(name: memory.copy($0.name), test: ValueMatcher($0.test, in: memory)) })
         }
         listeners = memory.copy(source.listeners.map { StableHash.hash($0) })
         // A route that accepts GET also accepts HEAD (RFC 9110 section 9.3.2).
         methods = memory.copy((match.methods + (match.methods.contains("GET") ? ["HEAD"] : [])).map { memory.copy($0) })
-        path = match.path.map { PatternPlan(source: $0, in: memory) }
+        path = match.path.map { CompiledRegex(source: $0, in: memory) }
         headers = plan(match.headers)
         parameters = plan(match.query)
     }
 
-    func hold(for request: MatchedRequest, _ fields: borrowing FieldTable) -> Bool {
+    func hold(for request: RouteMatchInput, _ fields: borrowing FieldTable) -> Bool {
         guard listeners.isEmpty || listeners.contains(request.listener),
             path?.matches(request.path, ignoringCase: request.reading.contains(.pathCase)) ?? true
         else { return false }
@@ -66,7 +66,7 @@ struct RouteConditions {
         else { return false }
         let query = UnsafeRawBufferPointer(rebasing: source[head.query.range])
         for parameter in parameters {
-            guard parameter.test.holds(for: QueryText.value(of: parameter.name, in: query)) else { return false }
+            guard parameter.test.holds(for: DecodedQueryComponent.value(of: parameter.name, in: query)) else { return false }
         }
         for header in headers {
             let holds =
@@ -81,11 +81,11 @@ struct RouteConditions {
     /// Whether `Access-Control-Request-Headers` lists `name`. A preflight gives the names of the actual request's
     /// headers, but not their values.
     private func isAnnounced(
-        _ name: UnsafeRawBufferPointer, _ request: MatchedRequest, _ fields: borrowing FieldTable
+        _ name: UnsafeRawBufferPointer, _ request: RouteMatchInput, _ fields: borrowing FieldTable
     ) -> Bool {
-        guard let list = RequestOrigin.announcedHeaders(request.head, of: request.source, fields) else { return false }
+        guard let list = CORSRequestFields.announcedHeaders(request.head, of: request.source, fields) else { return false }
         var position = list.start
-        while let element = ListElements.next(request.source.bytes, at: &position, to: list.end) {
+        while let element = CommaSeparatedList.next(request.source.bytes, at: &position, to: list.end) {
             if element.count == name.count, request.source.equals(element, name) { return true }
         }
         return false
@@ -93,19 +93,19 @@ struct RouteConditions {
 }
 
 /// A compiled test on the value of a header or query parameter.
-private enum TextTest {
+private enum ValueMatcher {
     case present, absent
     case equal(UnsafeRawBufferPointer)
     case prefix(UnsafeRawBufferPointer)
-    case regex(PatternPlan)
+    case regex(CompiledRegex)
 
-    init(_ test: RouteMatch.Test, in memory: PlanMemory) {
+    init(_ test: RouteMatch.ValueTest, in memory: MemoryArena) {
         switch test {
         case .present: self = .present
         case .absent: self = .absent
         case .equal(let text): self = .equal(memory.copy(text))
         case .prefix(let text): self = .prefix(memory.copy(text))
-        case .regex(let source): self = .regex(PatternPlan(source: source, in: memory))
+        case .regex(let source): self = .regex(CompiledRegex(source: source, in: memory))
         }
     }
 

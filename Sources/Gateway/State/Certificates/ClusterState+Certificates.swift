@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 extension ClusterState {
-    mutating func apply(_ change: CertificateChange) -> Outcome {
+    mutating func apply(_ change: CertificateChange) -> CommandOutcome {
         guard change.term >= certificates.term else {
             return .refused(.staleTerm(change.term, current: certificates.term))
         }
@@ -37,7 +37,7 @@ extension ClusterState {
             }
             certificates.failures[name] = failure
             if endsOrder { endOrder(of: name) }
-            let reason = failure.reason.cutOff(atBytes: Command.Limit.nameBytes)
+            let reason = failure.reason.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
             journal.append(.certificateFailed(name, reason: reason), at: change.at)
         case .forget(let names):
             for name in names {

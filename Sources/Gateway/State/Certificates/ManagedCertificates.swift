@@ -12,7 +12,7 @@ package struct ManagedCertificates: Equatable, Sendable {
     /// The issued certificates, keyed by the single host name that each covers.
     package internal(set) var entries: [String: ManagedCertificate] = [:]
     /// The failures to issue or renew a certificate since the last success, keyed by host name.
-    package internal(set) var failures: [String: CertificateFailure] = [:]
+    package internal(set) var failures: [String: CertificateFailureRecord] = [:]
     /// The term of the leader that made the last change. Changes from earlier terms are refused.
     package internal(set) var term = Term.zero
 
@@ -88,7 +88,7 @@ package struct ManagedCertificate: Equatable, Sendable {
     package static func purpose(_ name: String) -> String { "certificate \(name)" }
 }
 
-package struct CertificateFailure: Equatable, Sendable {
+package struct CertificateFailureRecord: Equatable, Sendable {
     /// The number of consecutive failures.
     package var count: UInt32
     package var reason: String
@@ -118,7 +118,7 @@ package struct CertificateChange: Equatable, Sendable {
         case order(CertificateOrder)
         /// The certificate was issued, which completes its order.
         case issued(name: String, ManagedCertificate)
-        case failed(name: String, CertificateFailure, endsOrder: Bool)
+        case failed(name: String, CertificateFailureRecord, endsOrder: Bool)
         /// Removes the records of names that are no longer configured and have no valid certificate.
         case forget([String])
     }

@@ -1,7 +1,7 @@
 import Posix
 
 extension CachePurge: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
         case 1: self = .all
@@ -29,9 +29,9 @@ extension CachePurge: BinaryCodable {
 }
 
 extension CachePurgeChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         purge = try reader.read()
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -42,8 +42,8 @@ extension CachePurgeChange: BinaryCodable {
     }
 }
 
-extension CachePurges: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension CachePurgeHistory: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
         count = try reader.read()
         latest = try reader.readList("purges", limit: Limit.kept)

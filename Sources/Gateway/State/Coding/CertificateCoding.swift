@@ -2,18 +2,18 @@ import Posix
 import TLS
 
 extension BinaryReader {
-    fileprivate mutating func readName() throws(DecodingFault) -> String {
-        try readText("name", limit: Command.Limit.nameBytes)
+    fileprivate mutating func readName() throws(BinaryDecodingError) -> String {
+        try readText("name", limit: ClusterCommand.Limit.nameBytes)
     }
 
     /// Reads an ACME URL, or another string that has the same length limit.
-    fileprivate mutating func readAddress() throws(DecodingFault) -> String {
+    fileprivate mutating func readAddress() throws(BinaryDecodingError) -> String {
         try readText("address", limit: ManagedCertificates.Limit.addressBytes)
     }
 }
 
 extension SealedSecret: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             key: try reader.read(),
             bytes: try reader.readBytes("sealed secret", limit: ManagedCertificates.Limit.keyBytes))
@@ -26,7 +26,7 @@ extension SealedSecret: BinaryCodable {
 }
 
 extension ACMEAccount: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(address: try reader.readAddress(), key: try reader.read())
     }
 
@@ -37,7 +37,7 @@ extension ACMEAccount: BinaryCodable {
 }
 
 extension ACMEChallenge: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             kind: try reader.readWord("challenge"), token: try reader.readAddress(),
             authorization: try reader.readAddress())
@@ -51,7 +51,7 @@ extension ACMEChallenge: BinaryCodable {
 }
 
 extension CertificateOrder: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             name: try reader.readName(), directory: try reader.readAddress(), address: try reader.readAddress(),
             key: try reader.read(), challenge: try reader.readOptional("challenge"))
@@ -67,7 +67,7 @@ extension CertificateOrder: BinaryCodable {
 }
 
 extension ManagedCertificate: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             directory: try reader.readAddress(),
             chain: try reader.readBytes("certificate", limit: ManagedCertificates.Limit.chainBytes),
@@ -83,8 +83,8 @@ extension ManagedCertificate: BinaryCodable {
     }
 }
 
-extension CertificateFailure: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension CertificateFailureRecord: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let limit = ManagedCertificates.Limit.textBytes
         self.init(
             count: try reader.read(), reason: try reader.readText("reason", limit: limit),
@@ -103,7 +103,7 @@ extension CertificateFailure: BinaryCodable {
 }
 
 extension CertificateChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         let change: Change
         switch try reader.read(UInt8.self) {
@@ -115,7 +115,7 @@ extension CertificateChange: BinaryCodable {
                 name: try reader.readName(), try reader.read(), endsOrder: try reader.readFlag("order end flag"))
         case 5:
             change = .forget(
-                try reader.readList("names", limit: ManagedCertificates.Limit.names) { reader throws(DecodingFault) in
+                try reader.readList("names", limit: ManagedCertificates.Limit.names) { reader throws(BinaryDecodingError) in
                     try reader.readName()
                 })
         case _: throw .invalid(what: "certificate change", offset: offset)
@@ -152,26 +152,26 @@ extension CertificateChange: BinaryCodable {
 
 /// Entries are encoded in name order, so that equal states produce identical bytes.
 extension ManagedCertificates: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for one in try reader.readList(of: Named<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
+        for one in try reader.readList(of: NamedValue<ACMEAccount>.self, "accounts", limit: Limit.accounts) {
             accounts[one.name] = one.value
         }
         order = try reader.readOptional("order")
-        for one in try reader.readList(of: Named<ManagedCertificate>.self, "certificates", limit: Limit.names) {
+        for one in try reader.readList(of: NamedValue<ManagedCertificate>.self, "certificates", limit: Limit.names) {
             entries[one.name] = one.value
         }
-        for one in try reader.readList(of: Named<CertificateFailure>.self, "failures", limit: Limit.names) {
+        for one in try reader.readList(of: NamedValue<CertificateFailureRecord>.self, "failures", limit: Limit.names) {
             failures[one.name] = one.value
         }
         term = try reader.read()
     }
 
     package func write(to writer: inout BinaryWriter) {
-        writer.write(list: Named.sorted(accounts))
+        writer.write(list: NamedValue.sorted(accounts))
         writer.write(optional: order)
-        writer.write(list: Named.sorted(entries))
-        writer.write(list: Named.sorted(failures))
+        writer.write(list: NamedValue.sorted(entries))
+        writer.write(list: NamedValue.sorted(failures))
         writer.write(term)
     }
 
@@ -186,12 +186,12 @@ extension ManagedCertificates: BinaryCodable {
     }
 }
 
-private struct Named<Value: BinaryCodable>: BinaryCodable {
+private struct NamedValue<Value: BinaryCodable>: BinaryCodable {
     let name: String
     let value: Value
 
-    static func sorted(_ values: [String: Value]) -> [Named] {
-        values.sorted { $0.key < $1.key }.map { Named(name: $0.key, value: $0.value) }
+    static func sorted(_ values: [String: Value]) -> [NamedValue] {
+        values.sorted { $0.key < $1.key }.map { NamedValue(name: $0.key, value: $0.value) }
     }
 
     private init(name: String, value: Value) {
@@ -199,7 +199,7 @@ private struct Named<Value: BinaryCodable>: BinaryCodable {
         self.value = value
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         name = try reader.readAddress()
         value = try reader.read()
     }

@@ -12,7 +12,7 @@ extension FeatureLevel {
     }
 }
 
-extension Command {
+extension ClusterCommand {
     /// The lowest feature level at which the whole command can be represented.
     package var neededLevel: FeatureLevel {
         switch self {
@@ -81,7 +81,7 @@ extension Command {
     }
 
     /// Decodes a command. Arbitrary input either decodes or throws, and never traps.
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectLevel(\.commandFormat)
         guard let kind = Kind(rawValue: try reader.read()) else {
@@ -104,7 +104,7 @@ extension Command {
         case .deregister: self = .deregister(try reader.read())
         case .expireRegistrations:
             let serials = try reader.readList("registrations", limit: Registrations.Limit.count) {
-                reader throws(DecodingFault) in try reader.read(UInt64.self)
+                reader throws(BinaryDecodingError) in try reader.read(UInt64.self)
             }
             self = .expireRegistrations(serials, at: try reader.read())
         case .rotateTicketKeys: self = .rotateTicketKeys(try reader.read())
@@ -158,7 +158,7 @@ extension Command {
 }
 
 extension BinaryWriter {
-    fileprivate mutating func write(_ kind: Command.Kind, _ payload: some BinaryCodable) {
+    fileprivate mutating func write(_ kind: ClusterCommand.Kind, _ payload: some BinaryCodable) {
         write(kind.rawValue)
         write(payload)
     }
@@ -166,7 +166,7 @@ extension BinaryWriter {
 
 extension BinaryReader {
     /// Reads the format version and sets `level` to the feature level at which the rest was written.
-    mutating func expectLevel(_ format: KeyPath<FeatureLevel, UInt8>) throws(DecodingFault) {
+    mutating func expectLevel(_ format: KeyPath<FeatureLevel, UInt8>) throws(BinaryDecodingError) {
         let version = try read(UInt8.self)
         guard let level = FeatureLevel.allCases.first(where: { $0[keyPath: format] == version }) else {
             throw .unknownVersion(version)
@@ -174,7 +174,7 @@ extension BinaryReader {
         self.level = level
     }
 
-    mutating func readLevel() throws(DecodingFault) -> FeatureLevel {
+    mutating func readLevel() throws(BinaryDecodingError) -> FeatureLevel {
         let number = try read(UInt8.self)
         guard let level = FeatureLevel(rawValue: number) else { throw .unknownLevel(number) }
         return level
@@ -182,14 +182,14 @@ extension BinaryReader {
 }
 
 extension ConfigurationChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        source = try reader.readText("configuration", limit: Command.Limit.sourceBytes)
-        backends = try reader.readList("backends", limit: Command.Limit.backends)
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        source = try reader.readText("configuration", limit: ClusterCommand.Limit.sourceBytes)
+        backends = try reader.readList("backends", limit: ClusterCommand.Limit.backends)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
         spreadsAddresses = try reader.readFlag("spread")
         expectedRevision = try reader.readOptional("expected revision")
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         message = try reader.readMessage()
         at = try reader.read()
     }
@@ -208,16 +208,16 @@ extension ConfigurationChange: BinaryCodable {
 
 extension BinaryReader {
     /// Reads the operator's description of a configuration change. The format of feature level 1 has no such field.
-    mutating func readMessage() throws(DecodingFault) -> String {
-        level >= .second ? try readText("message", limit: Command.Limit.messageBytes) : ""
+    mutating func readMessage() throws(BinaryDecodingError) -> String {
+        level >= .second ? try readText("message", limit: ClusterCommand.Limit.messageBytes) : ""
     }
 }
 
 extension BackendModeChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         backend = try reader.read()
         mode = try reader.readWord("mode")
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -230,9 +230,9 @@ extension BackendModeChange: BinaryCodable {
 }
 
 extension HealthReportChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         node = try reader.read()
-        changes = try reader.readList("health changes", limit: Command.Limit.healthChanges)
+        changes = try reader.readList("health changes", limit: ClusterCommand.Limit.healthChanges)
         at = try reader.read()
     }
 
@@ -244,7 +244,7 @@ extension HealthReportChange: BinaryCodable {
 }
 
 extension HealthReportChange.Change: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(try reader.read(), try reader.read())
     }
 

@@ -2,7 +2,7 @@ import Posix
 import TLS
 
 extension ConsumerChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
@@ -14,7 +14,7 @@ extension ConsumerChange: BinaryCodable {
         case 6: change = .removePassword
         case _: throw .invalid(what: "consumer change", offset: offset)
         }
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -42,15 +42,15 @@ extension ConsumerChange: BinaryCodable {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readGroups() throws(DecodingFault) -> [String] {
-        try readList("groups", limit: Consumers.Limit.groups) { reader throws(DecodingFault) in
+    fileprivate mutating func readGroups() throws(BinaryDecodingError) -> [String] {
+        try readList("groups", limit: Consumers.Limit.groups) { reader throws(BinaryDecodingError) in
             try reader.readText("group", limit: Consumers.Limit.nameBytes)
         }
     }
 }
 
 extension ConsumerKey: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let id = try reader.readText("key", limit: Consumers.Limit.nameBytes)
         var words = SecretDigest.InlineWords()
         words.first = try reader.read()
@@ -70,7 +70,7 @@ extension ConsumerKey: BinaryCodable {
 }
 
 extension PasswordHash: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(text: try reader.readText("password", limit: Limit.textBytes))
     }
 
@@ -79,13 +79,13 @@ extension PasswordHash: BinaryCodable {
 
 /// A consumer's password hash in a snapshot. Passwords are encoded in a separate section because the consumer format
 /// has no field for them.
-struct NamedPassword: BinaryCodable {
+struct ConsumerPasswordEntry: BinaryCodable {
     let name: String
     let password: PasswordHash
 
-    static func all(of consumers: Consumers) -> [NamedPassword] {
+    static func all(of consumers: Consumers) -> [ConsumerPasswordEntry] {
         consumers.entries.sorted { $0.key < $1.key }.compactMap { name, consumer in
-            consumer.password.map { NamedPassword(name: name, password: $0) }
+            consumer.password.map { ConsumerPasswordEntry(name: name, password: $0) }
         }
     }
 
@@ -94,7 +94,7 @@ struct NamedPassword: BinaryCodable {
         self.password = password
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         password = try reader.read()
     }
@@ -107,20 +107,20 @@ struct NamedPassword: BinaryCodable {
 
 /// Consumers are encoded in name order, so that equal states produce identical bytes.
 extension Consumers: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
-        for one in try reader.readList(of: NamedConsumer.self, "consumers", limit: Limit.consumers) {
+        for one in try reader.readList(of: ConsumerEntry.self, "consumers", limit: Limit.consumers) {
             entries[one.name] = one.consumer
         }
     }
 
     package func write(to writer: inout BinaryWriter) {
         let sorted = entries.sorted { $0.key < $1.key }
-        writer.write(list: sorted.map { NamedConsumer(name: $0.key, consumer: $0.value) })
+        writer.write(list: sorted.map { ConsumerEntry(name: $0.key, consumer: $0.value) })
     }
 }
 
-private struct NamedConsumer: BinaryCodable {
+private struct ConsumerEntry: BinaryCodable {
     let name: String
     let consumer: Consumer
 
@@ -129,7 +129,7 @@ private struct NamedConsumer: BinaryCodable {
         self.consumer = consumer
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         name = try reader.readText("consumer", limit: Consumers.Limit.nameBytes)
         var consumer = Consumer(groups: try reader.readGroups())
         consumer.keys = try reader.readList("keys", limit: Consumers.Limit.keys)

@@ -1,7 +1,7 @@
 import Posix
 
 extension IssuerKeysChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         url = try reader.readText("URL", limit: IssuerKeys.Limit.urlBytes)
         keys = try reader.readOptional("keys")
         at = try reader.read()
@@ -15,7 +15,7 @@ extension IssuerKeysChange: BinaryCodable {
 }
 
 extension IssuerKeys.Entry: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(try reader.read(), at: try reader.read())
     }
 
@@ -27,7 +27,7 @@ extension IssuerKeys.Entry: BinaryCodable {
 
 /// Issuers are encoded in URL order, so that equal states produce identical bytes.
 extension IssuerKeys: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init()
         for one in try reader.readList(of: IssuerKeysChange.self, "issuers", limit: Limit.issuers) {
             entries[one.url] = one.keys.map { Entry($0, at: one.at) }

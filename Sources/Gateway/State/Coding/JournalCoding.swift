@@ -2,7 +2,7 @@ import Posix
 import Raft
 
 extension JournalEntry: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(sequence: try reader.read(), at: try reader.read(), event: try reader.read())
     }
 
@@ -14,9 +14,9 @@ extension JournalEntry: BinaryCodable {
 }
 
 extension JournalEvent: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
-        let textLimit = Command.Limit.nameBytes
+        let textLimit = ClusterCommand.Limit.nameBytes
         switch try reader.read(UInt8.self) {
         case 1: self = .leaderElected(try reader.read(), term: try reader.read())
         case 2: self = .virtualAddressesTaken(by: try reader.read(), term: try reader.read())

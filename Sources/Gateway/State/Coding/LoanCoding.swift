@@ -2,8 +2,8 @@ import Posix
 import Raft
 import VirtualIP
 
-extension Loan: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension AddressLoan: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             try reader.read(), isRecalled: try reader.readFlag("recall"), isLong: try reader.readFlag("long loan"),
             number: try reader.read())
@@ -17,8 +17,8 @@ extension Loan: BinaryCodable {
     }
 }
 
-extension LoanChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension AddressLoanChange: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(
             try reader.read(), from: try reader.readOptional("loan"), to: try reader.read(), term: try reader.read())
         at = try reader.read()
@@ -33,8 +33,8 @@ extension LoanChange: BinaryCodable {
     }
 }
 
-extension LoanAim: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension DesiredLoanState: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         switch try reader.read(UInt8.self) {
         case 0: self = .own
         case 1: self = .lent(try reader.read())

@@ -2,9 +2,9 @@ import Posix
 import Raft
 
 extension MemberChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         wish = try reader.read()
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -15,8 +15,8 @@ extension MemberChange: BinaryCodable {
     }
 }
 
-extension MemberChange.Wish: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension MemberChange.Request: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
         switch try reader.read(UInt8.self) {
         case 1: self = .add(try reader.read(), votes: true)
@@ -50,10 +50,10 @@ extension MemberChange.Wish: BinaryCodable {
     }
 }
 
-extension LeadershipMove: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+extension LeadershipTransferRequest: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         target = try reader.readOptional("target")
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         at = try reader.read()
     }
 
@@ -64,16 +64,16 @@ extension LeadershipMove: BinaryCodable {
     }
 }
 
-struct KeyedAim: BinaryCodable {
+struct DesiredRoleEntry: BinaryCodable {
     let node: NodeID
-    let aim: MemberAim
+    let aim: DesiredRole
 
-    init(key: NodeID, value: MemberAim) {
+    init(key: NodeID, value: DesiredRole) {
         node = key
         aim = value
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         node = try reader.read()
         aim = try reader.readWord("desired role")
     }

@@ -1,9 +1,9 @@
 import Posix
 
 extension RegistrationKey: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
-        id = try reader.readText("registration", limit: Command.Limit.nameBytes)
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        id = try reader.readText("registration", limit: ClusterCommand.Limit.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -13,7 +13,7 @@ extension RegistrationKey: BinaryCodable {
 }
 
 extension Registration: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         address = SocketAddress(ip: try reader.read(), port: try reader.read())
         let offset = reader.offset
         weight = Int(try reader.read(UInt16.self))
@@ -32,7 +32,7 @@ extension Registration: BinaryCodable {
 }
 
 extension RegistrationChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(key: try reader.read(), registration: try reader.read(), at: try reader.read())
     }
 
@@ -44,7 +44,7 @@ extension RegistrationChange: BinaryCodable {
 }
 
 extension RegistrationRemoval: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(key: try reader.read(), at: try reader.read())
     }
 
@@ -55,7 +55,7 @@ extension RegistrationRemoval: BinaryCodable {
 }
 
 extension Registrations: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
         for one in try reader.readList(of: KeyedEntry.self, "registrations", limit: Limit.count) {
             entries[one.key] = one.entry
@@ -76,7 +76,7 @@ extension Registrations: BinaryCodable {
             self.entry = entry
         }
 
-        package init(from reader: inout BinaryReader) throws(DecodingFault) {
+        package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
             key = try reader.read()
             entry = Entry(registration: try reader.read(), serial: try reader.read())
         }

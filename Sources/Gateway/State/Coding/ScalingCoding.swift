@@ -2,14 +2,14 @@ import Posix
 import Raft
 
 extension ScalingHookResult: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
         switch try reader.read(UInt8.self) {
         case 0: hasSucceeded = false
         case 1: hasSucceeded = true
         case _: throw .invalid(what: "hook result", offset: offset)
         }
-        text = try reader.readText("hook result", limit: Command.Limit.reasonBytes)
+        text = try reader.readText("hook result", limit: ClusterCommand.Limit.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -19,8 +19,8 @@ extension ScalingHookResult: BinaryCodable {
 }
 
 extension ScalingDecision: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
         desired = try reader.readDesired()
         replaces = try reader.read()
         term = try reader.read()
@@ -37,8 +37,8 @@ extension ScalingDecision: BinaryCodable {
 }
 
 extension ScalingAcknowledgement: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
         number = try reader.read()
         result = try reader.read()
         at = try reader.read()
@@ -53,18 +53,18 @@ extension ScalingAcknowledgement: BinaryCodable {
 }
 
 extension ScalingRecords: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         number = try reader.read()
         let limit = GatewayConfiguration.Limit.upstreams
-        for one in try reader.readList(of: Keyed.self, "scaling", limit: limit) { entries[one.upstream] = one.record }
+        for one in try reader.readList(of: KeyedRecord.self, "scaling", limit: limit) { entries[one.upstream] = one.record }
     }
 
     package func write(to writer: inout BinaryWriter) {
         writer.write(number)
-        writer.write(list: entries.sorted { $0.key < $1.key }.map { Keyed(upstream: $0.key, record: $0.value) })
+        writer.write(list: entries.sorted { $0.key < $1.key }.map { KeyedRecord(upstream: $0.key, record: $0.value) })
     }
 
-    private struct Keyed: BinaryCodable {
+    private struct KeyedRecord: BinaryCodable {
         let upstream: String
         let record: ScalingRecord
 
@@ -73,8 +73,8 @@ extension ScalingRecords: BinaryCodable {
             self.record = record
         }
 
-        package init(from reader: inout BinaryReader) throws(DecodingFault) {
-            upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
+        package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+            upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
             record = ScalingRecord(
                 desired: try reader.readDesired(), number: try reader.read(), term: try reader.read(),
                 at: try reader.read(), hook: try reader.readOptional("hook result"))
@@ -92,7 +92,7 @@ extension ScalingRecords: BinaryCodable {
 }
 
 extension BinaryReader {
-    fileprivate mutating func readDesired() throws(DecodingFault) -> Int {
+    fileprivate mutating func readDesired() throws(BinaryDecodingError) -> Int {
         let start = offset
         let desired = Int(try read(UInt16.self))
         guard desired <= ScalingPolicy.most else { throw .invalid(what: "number of backends", offset: start) }

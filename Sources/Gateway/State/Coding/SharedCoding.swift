@@ -2,23 +2,23 @@ import Posix
 import Raft
 
 extension NodeID: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) { self.init(try reader.read()) }
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) { self.init(try reader.read()) }
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
 
 extension Term: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) { self.init(try reader.read()) }
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) { self.init(try reader.read()) }
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
 
 extension Revision: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) { self.init(try reader.read()) }
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) { self.init(try reader.read()) }
     package func write(to writer: inout BinaryWriter) { writer.write(number) }
 }
 
 extension BackendKey: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
-        upstream = try reader.readText("upstream name", limit: Command.Limit.nameBytes)
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
         address = try reader.read()
     }
 
@@ -29,9 +29,9 @@ extension BackendKey: BinaryCodable {
 }
 
 extension HealthVerdict: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         status = try reader.readWord("health status")
-        reason = try reader.readText("reason", limit: Command.Limit.reasonBytes)
+        reason = try reader.readText("reason", limit: ClusterCommand.Limit.reasonBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -41,7 +41,7 @@ extension HealthVerdict: BinaryCodable {
 }
 
 extension LeaderRecord: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(node: try reader.read(), term: try reader.read(), at: try reader.read())
     }
 
@@ -53,7 +53,7 @@ extension LeaderRecord: BinaryCodable {
 }
 
 extension VirtualAddressRecord: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(holder: try reader.readOptional("holder"), term: try reader.read(), at: try reader.read())
     }
 
@@ -65,12 +65,12 @@ extension VirtualAddressRecord: BinaryCodable {
 }
 
 extension MemberRecord: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         id = try reader.read()
-        name = try reader.readText("node name", limit: Command.Limit.nameBytes)
-        raft = try reader.readText("raft address", limit: Command.Limit.addressBytes)
-        admin = try reader.readText("admin address", limit: Command.Limit.addressBytes)
-        version = try reader.readText("version", limit: Command.Limit.nameBytes)
+        name = try reader.readText("node name", limit: ClusterCommand.Limit.nameBytes)
+        raft = try reader.readText("raft address", limit: ClusterCommand.Limit.addressBytes)
+        admin = try reader.readText("admin address", limit: ClusterCommand.Limit.addressBytes)
+        version = try reader.readText("version", limit: ClusterCommand.Limit.nameBytes)
     }
 
     package func write(to writer: inout BinaryWriter) {

@@ -14,7 +14,7 @@ extension FeatureLevel {
 }
 
 /// Identifies an optional section that follows the consumers in a snapshot.
-private enum LaterPart: UInt8 {
+private enum SnapshotSectionTag: UInt8 {
     case passwords = 1
     case cachePurges = 2
     case certificates = 3
@@ -31,11 +31,11 @@ extension ClusterState {
         writer.write(level.stateFormat)
         writer.write(optional: configuration)
         writer.write(list: history)
-        writer.write(list: backends.sorted { $0.key < $1.key }.map(KeyedBackend.init))
+        writer.write(list: backends.sorted { $0.key < $1.key }.map(BackendRecordEntry.init))
         writer.write(optional: leader)
         writer.write(optional: virtualAddressHolder)
         writer.write(list: members.values.sorted { $0.id < $1.id })
-        writer.write(list: aims.sorted { $0.key < $1.key }.map(KeyedAim.init))
+        writer.write(list: aims.sorted { $0.key < $1.key }.map(DesiredRoleEntry.init))
         writer.write(list: drained.sorted())
         writer.write(journal.nextSequence)
         writer.write(list: journal.entries)
@@ -43,10 +43,10 @@ extension ClusterState {
         writer.write(ticketKeys)
         writer.write(scaling)
         writer.write(loans.changes)
-        writer.write(list: loans.all.sorted { Right($0.key) < Right($1.key) }.map(KeyedLoan.init))
+        writer.write(list: loans.all.sorted { LendableResource($0.key) < LendableResource($1.key) }.map(LoanEntry.init))
         // Newer sections come last and are omitted when empty, so that a state that does not use them still encodes in
         // the older layout.
-        let passwords = NamedPassword.all(of: consumers)
+        let passwords = ConsumerPasswordEntry.all(of: consumers)
         let hasPurges = cachePurges.count > 0
         let hasCertificates = certificates != ManagedCertificates()
         let hasIssuerKeys = !issuerKeys.entries.isEmpty
@@ -56,26 +56,26 @@ extension ClusterState {
         if hasNames { writer.write(names) }
         if hasConsumers { writer.write(consumers) }
         if !passwords.isEmpty {
-            writer.write(LaterPart.passwords.rawValue)
+            writer.write(SnapshotSectionTag.passwords.rawValue)
             writer.write(list: passwords)
         }
         if hasPurges {
-            writer.write(LaterPart.cachePurges.rawValue)
+            writer.write(SnapshotSectionTag.cachePurges.rawValue)
             writer.write(cachePurges)
         }
         if hasCertificates {
-            writer.write(LaterPart.certificates.rawValue)
+            writer.write(SnapshotSectionTag.certificates.rawValue)
             writer.write(certificates)
         }
         if hasIssuerKeys {
-            writer.write(LaterPart.issuerKeys.rawValue)
+            writer.write(SnapshotSectionTag.issuerKeys.rawValue)
             writer.write(issuerKeys)
         }
         return writer.bytes
     }
 
     /// Decodes the state from a snapshot. Arbitrary input either decodes or throws, and never traps.
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectLevel(\.stateFormat)
         level = reader.level
@@ -83,7 +83,7 @@ extension ClusterState {
         history = try reader.readList("history", limit: Limit.history)
         // Registered and DNS-resolved backends come on top of the configured ones, so only the input size bounds their
         // total.
-        for one in try reader.readList(of: KeyedBackend.self, "backends", limit: .max) {
+        for one in try reader.readList(of: BackendRecordEntry.self, "backends", limit: .max) {
             backends[one.key] = one.record
         }
         leader = try reader.readOptional("leader")
@@ -92,7 +92,7 @@ extension ClusterState {
             members[member.id] = member
         }
         let aimLimit = Limit.members + Limit.removedMembers
-        for one in try reader.readList(of: KeyedAim.self, "desired roles", limit: aimLimit) { aims[one.node] = one.aim }
+        for one in try reader.readList(of: DesiredRoleEntry.self, "desired roles", limit: aimLimit) { aims[one.node] = one.aim }
         drained = Set(try reader.readList("drained members", limit: Limit.members))
         journal.nextSequence = try reader.read()
         journal.entries = try reader.readList("journal", limit: Limit.journal)
@@ -101,12 +101,12 @@ extension ClusterState {
         ticketKeys = try reader.read()
         scaling = try reader.read()
         let changes = try reader.read(UInt64.self)
-        var lent: [IPAddress: Loan] = [:]
+        var lent: [IPAddress: AddressLoan] = [:]
         let loanLimit = GatewayConfiguration.Limit.virtualAddresses
-        for one in try reader.readList(of: KeyedLoan.self, "loans", limit: loanLimit) { lent[one.address] = one.loan }
-        loans = Loans(lent, changes: changes)
+        for one in try reader.readList(of: LoanEntry.self, "loans", limit: loanLimit) { lent[one.address] = one.loan }
+        loans = AddressLoanTable(lent, changes: changes)
         if !reader.isAtEnd {
-            let secret = try reader.readText("secret", limit: Command.Limit.secretBytes)
+            let secret = try reader.readText("secret", limit: ClusterCommand.Limit.secretBytes)
             stickySecret = secret.isEmpty ? nil : secret
         }
         if !reader.isAtEnd { names = try reader.read() }
@@ -115,12 +115,12 @@ extension ClusterState {
         try reader.finish()
     }
 
-    private mutating func readLaterPart(_ reader: inout BinaryReader) throws(DecodingFault) {
+    private mutating func readLaterPart(_ reader: inout BinaryReader) throws(BinaryDecodingError) {
         let offset = reader.offset
-        switch LaterPart(rawValue: try reader.read()) {
+        switch SnapshotSectionTag(rawValue: try reader.read()) {
         case .passwords:
             let limit = Consumers.Limit.consumers
-            for one in try reader.readList(of: NamedPassword.self, "passwords", limit: limit) {
+            for one in try reader.readList(of: ConsumerPasswordEntry.self, "passwords", limit: limit) {
                 consumers.entries[one.name]?.password = one.password
             }
         case .cachePurges: cachePurges = try reader.read()
@@ -132,13 +132,13 @@ extension ClusterState {
 }
 
 extension ConfigurationRecord: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         revision = try reader.read()
-        source = try reader.readText("configuration", limit: Command.Limit.sourceBytes)
+        source = try reader.readText("configuration", limit: ClusterCommand.Limit.sourceBytes)
         virtualAddresses = try reader.readList(
             "virtual addresses", limit: GatewayConfiguration.Limit.virtualAddresses)
         spreadsAddresses = try reader.readFlag("spread")
-        author = try reader.readText("author", limit: Command.Limit.nameBytes)
+        author = try reader.readText("author", limit: ClusterCommand.Limit.nameBytes)
         message = try reader.readMessage()
         at = try reader.read()
     }
@@ -154,16 +154,16 @@ extension ConfigurationRecord: BinaryCodable {
     }
 }
 
-private struct KeyedLoan: BinaryCodable {
+private struct LoanEntry: BinaryCodable {
     let address: IPAddress
-    let loan: Loan
+    let loan: AddressLoan
 
-    init(key: IPAddress, value: Loan) {
+    init(key: IPAddress, value: AddressLoan) {
         address = key
         loan = value
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         address = try reader.read()
         loan = try reader.read()
     }
@@ -174,7 +174,7 @@ private struct KeyedLoan: BinaryCodable {
     }
 }
 
-private struct KeyedBackend: BinaryCodable {
+private struct BackendRecordEntry: BinaryCodable {
     let key: BackendKey
     var record: BackendRecord
 
@@ -183,11 +183,11 @@ private struct KeyedBackend: BinaryCodable {
         record = value
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         key = try reader.read()
         record = BackendRecord()
         record.mode = try reader.readWord("mode")
-        record.reports = try reader.readList("health reports", limit: Command.Limit.nodes)
+        record.reports = try reader.readList("health reports", limit: ClusterCommand.Limit.nodes)
     }
 
     package func write(to writer: inout BinaryWriter) {
@@ -198,7 +198,7 @@ private struct KeyedBackend: BinaryCodable {
 }
 
 extension HealthReport: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         self.init(node: try reader.read(), verdict: try reader.read(), since: try reader.read())
     }
 

@@ -1,7 +1,7 @@
 import Posix
 
 extension ClusterState {
-    mutating func apply(_ change: ConsumerChange) -> Outcome {
+    mutating func apply(_ change: ConsumerChange) -> CommandOutcome {
         let known = consumers.entries[change.name]
         var changed = known
         switch change.change {

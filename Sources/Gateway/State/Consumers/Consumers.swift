@@ -81,7 +81,7 @@ package struct ConsumerChange: Equatable, Sendable {
     package init(name: String, _ change: Change, author: String, at: WallTime) {
         self.name = name
         self.change = change
-        self.author = author.cutOff(atBytes: Command.Limit.nameBytes)
+        self.author = author.cutOff(atBytes: ClusterCommand.Limit.nameBytes)
         self.at = at
     }
 }

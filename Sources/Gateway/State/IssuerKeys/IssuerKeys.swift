@@ -4,11 +4,11 @@ import Posix
 /// them when it has just started or cannot reach the issuer.
 package struct IssuerKeys: Equatable, Sendable {
     package struct Entry: Equatable, Sendable {
-        package var keys: PublishedKeys
+        package var keys: JWKS
         /// The last time at which the issuer is known to have published these keys, according to the replicated state.
         package var at: WallTime
 
-        package init(_ keys: PublishedKeys, at: WallTime) {
+        package init(_ keys: JWKS, at: WallTime) {
             self.keys = keys
             self.at = at
         }
@@ -52,10 +52,10 @@ package struct IssuerKeys: Equatable, Sendable {
 /// A command that stores an issuer's keys, or removes its expired keys if `keys` is nil.
 package struct IssuerKeysChange: Equatable, Sendable {
     package var url: String
-    package var keys: PublishedKeys?
+    package var keys: JWKS?
     package var at: WallTime
 
-    package init(url: String, keys: PublishedKeys?, at: WallTime) {
+    package init(url: String, keys: JWKS?, at: WallTime) {
         self.url = url
         self.keys = keys
         self.at = at
@@ -63,7 +63,7 @@ package struct IssuerKeysChange: Equatable, Sendable {
 }
 
 extension ClusterState {
-    mutating func apply(_ change: IssuerKeysChange) -> Outcome {
+    mutating func apply(_ change: IssuerKeysChange) -> CommandOutcome {
         let entry = change.keys.map { IssuerKeys.Entry($0, at: change.at) }
         if issuerKeys.entries[change.url] == entry { return .unchanged }
         if issuerKeys.entries[change.url] == nil, issuerKeys.entries.count == IssuerKeys.Limit.issuers {

@@ -35,14 +35,14 @@ package struct KeyChange: Equatable, Sendable {
 }
 
 extension KeyChange: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         key = try reader.read()
         condition = try reader.read()
         at = try reader.read()
         let start = reader.offset
         switch try reader.read(UInt8.self) {
         case 0: value = nil
-        case 1: value = try reader.readBytes("value", limit: KeySpace.Limit.valueBytes)
+        case 1: value = try reader.readBytes("value", limit: KeyValueStore.Limit.valueBytes)
         case _: throw .invalid(what: "value", offset: start)
         }
     }
@@ -57,7 +57,7 @@ extension KeyChange: BinaryCodable {
 }
 
 extension KeyChange.Condition: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
         switch try reader.read(UInt8.self) {
         case 0: self = .any

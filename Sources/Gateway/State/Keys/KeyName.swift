@@ -6,19 +6,19 @@ package struct KeyName: Hashable, Comparable, Sendable, CustomStringConvertible 
     package let text: String
 
     package init?(_ text: String) {
-        guard 1...KeySpace.Limit.nameBytes ~= text.utf8.count, text.utf8.allSatisfy(Self.isAllowed) else { return nil }
+        guard 1...KeyValueStore.Limit.nameBytes ~= text.utf8.count, text.utf8.allSatisfy(Self.isAllowed) else { return nil }
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.allSatisfy({ !["", ".", ".."].contains($0) }) else { return nil }
         self.text = text
     }
 
     package static func isPrefix(_ text: String) -> Bool {
-        text.utf8.count <= KeySpace.Limit.nameBytes && text.utf8.allSatisfy(isAllowed)
+        text.utf8.count <= KeyValueStore.Limit.nameBytes && text.utf8.allSatisfy(isAllowed)
     }
 
     /// Describes the syntax of key names, for error messages and API documentation.
     package static let rule =
-        "1 to \(KeySpace.Limit.nameBytes) letters, digits, `-`, `_`, `.` and `/`, as in deploy/lock"
+        "1 to \(KeyValueStore.Limit.nameBytes) letters, digits, `-`, `_`, `.` and `/`, as in deploy/lock"
 
     private static func isAllowed(_ byte: UInt8) -> Bool {
         switch byte {
@@ -47,9 +47,9 @@ package struct KeyRevision: Comparable, Sendable, CustomStringConvertible {
 }
 
 extension KeyName: BinaryCodable {
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         let start = reader.offset
-        guard let name = KeyName(try reader.readText("key", limit: KeySpace.Limit.nameBytes)) else {
+        guard let name = KeyName(try reader.readText("key", limit: KeyValueStore.Limit.nameBytes)) else {
             throw .invalid(what: "key", offset: start)
         }
         self = name

@@ -4,7 +4,7 @@ import Raft
 /// Applies operators' member changes. Only checks that give the same result on every node belong here. Checks that need
 /// the current Raft membership run on the proposing node, in `MemberDirectory.refusal`.
 extension ClusterState {
-    mutating func apply(_ change: MemberChange) -> Outcome {
+    mutating func apply(_ change: MemberChange) -> CommandOutcome {
         switch change.wish {
         case .add(let record, let votes): add(record, as: votes ? .voter : .learner, change)
         case .promote(let node): promote(node, change)
@@ -14,7 +14,7 @@ extension ClusterState {
         }
     }
 
-    private mutating func add(_ record: MemberRecord, as aim: MemberAim, _ change: MemberChange) -> Outcome {
+    private mutating func add(_ record: MemberRecord, as aim: DesiredRole, _ change: MemberChange) -> CommandOutcome {
         if let refusal = conflict(of: record) { return .refused(.member(refusal)) }
         if members.count == Limit.members { return .refused(.tooMany(what: "members", limit: Limit.members)) }
         members[record.id] = record
@@ -33,7 +33,7 @@ extension ClusterState {
         return nil
     }
 
-    private mutating func promote(_ node: NodeID, _ change: MemberChange) -> Outcome {
+    private mutating func promote(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
         switch aims[node] {
         case .removed: return .refused(.member(.removedBefore(node)))
         case .voter: return .unchanged
@@ -47,7 +47,7 @@ extension ClusterState {
 
     /// Marks a node as removed. The node does not need a member record, because it may be a founding member that never
     /// started.
-    private mutating func remove(_ node: NodeID, _ change: MemberChange) -> Outcome {
+    private mutating func remove(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
         if aims[node] == .removed { return .unchanged }
         if aims.values.count(where: { $0 == .removed }) == Limit.removedMembers {
             return .refused(.tooMany(what: "removed members", limit: Limit.removedMembers))
@@ -58,7 +58,7 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func drain(_ node: NodeID, _ change: MemberChange) -> Outcome {
+    private mutating func drain(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
         if aims[node] == .removed { return .refused(.member(.removedBefore(node))) }
         if drained.contains(node) { return .unchanged }
         if drained.count == Limit.members { return .refused(.tooMany(what: "drained members", limit: Limit.members)) }
@@ -67,14 +67,14 @@ extension ClusterState {
         return .applied
     }
 
-    private mutating func undrain(_ node: NodeID, _ change: MemberChange) -> Outcome {
+    private mutating func undrain(_ node: NodeID, _ change: MemberChange) -> CommandOutcome {
         guard drained.remove(node) != nil else { return .unchanged }
         journal.append(.memberUndrained(node, author: change.author), at: change.at)
         return .applied
     }
 
     /// Deletes the records and health reports of removed nodes that have left the Raft membership.
-    mutating func forgetMembers(_ nodes: [NodeID], at time: WallTime) -> Outcome {
+    mutating func forgetMembers(_ nodes: [NodeID], at time: WallTime) -> CommandOutcome {
         let gone = nodes.filter { aims[$0] == .removed }
         let reported = forgetReports(of: gone, at: time)
         let known = gone.filter { members.removeValue(forKey: $0) != nil }

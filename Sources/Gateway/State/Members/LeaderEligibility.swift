@@ -34,7 +34,7 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     /// Returns the node to which a leading witness should transfer leadership. Returns nil if `raft` is not a leading
     /// witness or no node can take over.
-    package func successor(ofWitness raft: Status, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
+    package func successor(ofWitness raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
         guard raft.role == .leader, witnesses.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { peer in
             // The previous leader can look reachable for a second after its machine died, but its match index is still
@@ -50,7 +50,7 @@ package struct LeaderEligibility: Equatable, Sendable {
 
     /// Returns the node that should request leadership from an outdated leader. Returns nil if the leader is not
     /// outdated or no node can take over.
-    package func successor(ofOutdatedLeader raft: Status, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
+    package func successor(ofOutdatedLeader raft: RaftCoreStatus, _ state: ClusterState, reachable: Set<NodeID>) -> NodeID? {
         guard let leader = raft.leader, outdated.contains(leader) else { return nil }
         func rank(_ node: NodeID) -> (Int, NodeID) {
             (witnesses.contains(node) ? 2 : state.drained.contains(node) ? 1 : 0, node)
@@ -58,7 +58,7 @@ package struct LeaderEligibility: Equatable, Sendable {
         return reachable.union([raft.id]).filter { mayLead($0, raft, state) }.min { rank($0) < rank($1) }
     }
 
-    private func mayLead(_ node: NodeID, _ raft: Status, _ state: ClusterState) -> Bool {
+    private func mayLead(_ node: NodeID, _ raft: RaftCoreStatus, _ state: ClusterState) -> Bool {
         nodes[node] != nil && !outdated.contains(node) && raft.membership.voters.contains(node)
             && state.aims[node] != .removed
     }

@@ -7,7 +7,7 @@ import Raft
 /// For peers that the node file lists, its addresses override the replicated ones. An operator who moves a node edits
 /// the node files, and the moved node could not announce its new address to peers that still dial the old one.
 package struct MemberDirectory: Equatable, Sendable {
-    package enum Standing: String, Codable, Hashable, Sendable, CaseIterable {
+    package enum VotingRole: String, Codable, Hashable, Sendable, CaseIterable {
         case voter
         case learner
     }
@@ -26,7 +26,7 @@ package struct MemberDirectory: Equatable, Sendable {
         /// The member's Raft address, or an empty string if it is not known yet.
         package var raft: String
         package var admin: String
-        package var standing: Standing
+        package var standing: VotingRole
         package var transition: Transition?
         package var isDrained: Bool
     }
@@ -48,7 +48,7 @@ package struct MemberDirectory: Equatable, Sendable {
         let shown = raftMembers.isEmpty ? Set(listed.keys) : raftMembers.union(wanted)
         members = shown.sorted().map { id in
             let record = state.members[id]
-            let standing: Standing =
+            let standing: VotingRole =
                 if raftMembers.isEmpty {
                     id == node.node.id ? .learner : .voter
                 } else {
@@ -68,7 +68,7 @@ package struct MemberDirectory: Equatable, Sendable {
     }
 
     private static func transition(
-        of id: NodeID, _ standing: Standing, aim: MemberAim?, isMember: Bool
+        of id: NodeID, _ standing: VotingRole, aim: DesiredRole?, isMember: Bool
     ) -> Transition? {
         switch aim {
         case .removed: .leaving
@@ -89,7 +89,7 @@ package struct MemberDirectory: Equatable, Sendable {
     /// Returns the reason not to propose `request`, or nil if this node sees none. The check runs before the proposal
     /// because the replicated state, which has the final say, does not know the Raft membership. A request that slips
     /// through waits harmlessly until it can be carried out.
-    package func objection(to wish: MemberChange.Wish) -> MemberRefusal? {
+    package func objection(to wish: MemberChange.Request) -> MemberRefusal? {
         let stayingVoters = members.filter { entry in
             entry.transition != .leaving && (entry.standing == .voter || entry.transition == .joining)
         }.map(\.id)

@@ -16,25 +16,25 @@ package enum MembershipStep: Equatable, Sendable {
     ///
     /// - Parameter reachable: The nodes that currently respond.
     package static func next(
-        for state: ClusterState, leader raft: Status, able: Set<NodeID>, eligibility: LeaderEligibility
+        for state: ClusterState, leader raft: RaftCoreStatus, able: Set<NodeID>, eligibility: LeaderEligibility
     ) -> MembershipStep? {
         if let step = relief(of: raft, state, able.subtracting(eligibility.ineligible)) { return step }
         let membership = raft.membership
         guard raft.role == .leader, !membership.isJoint, membership == raft.committedMembership else { return nil }
-        func wanted(_ aim: MemberAim) -> [NodeID] { state.aims.filter { $0.value == aim }.keys.sorted() }
+        func wanted(_ aim: DesiredRole) -> [NodeID] { state.aims.filter { $0.value == aim }.keys.sorted() }
         if let node = wanted(.voter).first(where: { !membership.contains($0) }) { return .change(.addVoter(node)) }
         if let node = wanted(.learner).first(where: { !membership.contains($0) }) { return .change(.addLearner(node)) }
         let leaving = wanted(.removed).filter(membership.contains)
         if let step = removal(of: leaving, drained: state.drained, eligibility, raft) { return step }
         let gone = wanted(.removed).filter { !membership.contains($0) && state.keepsTraces(of: $0) }
-        if !gone.isEmpty { return .forget(Array(gone.prefix(Command.Limit.nodes))) }
+        if !gone.isEmpty { return .forget(Array(gone.prefix(ClusterCommand.Limit.nodes))) }
         // Promotions come last, because Raft may refuse one for as long as the learner is down.
         return wanted(.voter).first(where: membership.learners.contains).map { .change(.promote($0)) }
     }
 
     /// Returns the handover from a drained leader to a reachable voter. Voters that are drained or being removed are
     /// skipped, because they would have to hand over again.
-    private static func relief(of raft: Status, _ state: ClusterState, _ able: Set<NodeID>) -> MembershipStep? {
+    private static func relief(of raft: RaftCoreStatus, _ state: ClusterState, _ able: Set<NodeID>) -> MembershipStep? {
         guard raft.role == .leader, state.drained.contains(raft.id) else { return nil }
         let candidates = raft.peers.filter { peer in
             able.contains(peer.id) && raft.membership.voters.contains(peer.id) && !state.drained.contains(peer.id)
@@ -48,7 +48,7 @@ package enum MembershipStep: Equatable, Sendable {
     }
 
     private static func removal(
-        of leaving: [NodeID], drained: Set<NodeID>, _ eligibility: LeaderEligibility, _ raft: Status
+        of leaving: [NodeID], drained: Set<NodeID>, _ eligibility: LeaderEligibility, _ raft: RaftCoreStatus
     ) -> MembershipStep? {
         let membership = raft.membership
         let isLastVoter = { (node: NodeID) in membership.voters == [node] }

@@ -3,7 +3,7 @@ import Posix
 /// Applies changes to self-registered backends. The registered and the configured addresses of an upstream never
 /// overlap, but an address that was resolved from DNS may also be registered.
 extension ClusterState {
-    mutating func apply(_ change: RegistrationChange) -> Outcome {
+    mutating func apply(_ change: RegistrationChange) -> CommandOutcome {
         let present = registrations.entries[change.key]?.registration
         if present == change.registration { return .unchanged }
         let backend = BackendKey(upstream: change.key.upstream, address: change.registration.address)
@@ -24,7 +24,7 @@ extension ClusterState {
         return .applied
     }
 
-    mutating func apply(_ change: RegistrationRemoval) -> Outcome {
+    mutating func apply(_ change: RegistrationRemoval) -> CommandOutcome {
         guard let backend = withdraw(change.key) else { return .refused(.registration(.unknown(change.key))) }
         journal.append(.backendDeregistered(backend, id: change.key.id), at: change.at)
         return .applied
@@ -32,7 +32,7 @@ extension ClusterState {
 
     /// Removes the registrations with the given serial numbers. A backend that has registered again since has a new
     /// serial and is kept, because the leader had not seen that registration when it proposed the expiry.
-    mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> Outcome {
+    mutating func expireRegistrations(_ serials: [UInt64], at time: WallTime) -> CommandOutcome {
         let wanted = Set(serials)
         let gone = registrations.entries.filter { wanted.contains($0.value.serial) }.keys.sorted()
         for key in gone {

@@ -65,7 +65,7 @@ package struct Registrations: Equatable, Sendable {
     /// Returns a refusal if the remaining capacity is reserved for other upstreams, and nil otherwise. This check runs
     /// before the command is proposed instead of when it is applied, because all versions must apply a command
     /// identically.
-    package func shortage(for key: RegistrationKey, among upstreams: [String]) -> Refusal? {
+    package func shortage(for key: RegistrationKey, among upstreams: [String]) -> CommandRefusal? {
         guard entries[key] == nil else { return nil }
         let share = min(Limit.share, Limit.count / 2 / max(upstreams.count, 1))
         var counts: [String: Int] = [:]

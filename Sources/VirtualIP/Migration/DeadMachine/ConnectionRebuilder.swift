@@ -21,17 +21,17 @@ final class ConnectionRebuilder: Sendable {
     private static let mailboxCapacity = 4096
 
     private let host: any MigrationHost
-    private let tally: RebuildTally
+    private let tally: RebuildStats
     /// The filter for outgoing RSTs. If nil, the kernel may reset clients before their connections are rebuilt.
-    private let mute: ResetMute?
+    private let mute: ResetFilter?
     private let mailbox: Mailbox<Message>
     private let thread = Mutex<Posix.Thread?>(nil)
     /// A copy of the reset schedule as of the end of the rebuild thread's last turn.
-    private let endings = Mutex(ConnectionEndings())
+    private let endings = Mutex(ConnectionResetSchedule())
     /// The values of the previous `turn` call, for detecting changes. Used only by the consensus thread.
     private let noticed = Mutex((isLeaderless: false, held: [IPAddress]()))
 
-    init(_ host: any MigrationHost, mute: ResetMute?, tally: RebuildTally) throws(SystemError) {
+    init(_ host: any MigrationHost, mute: ResetFilter?, tally: RebuildStats) throws(SystemError) {
         self.host = host
         self.mute = mute
         self.tally = tally
@@ -89,7 +89,7 @@ final class ConnectionRebuilder: Sendable {
     }
 
     private func run() {
-        var own = RebuildThread(host, mute: mute, tally: tally)
+        var own = RebuildThreadState(host, mute: mute, tally: tally)
         while true {
             mailbox.wait(until: own.nextDeadline ?? .distantFuture)
             for message in mailbox.drain() {

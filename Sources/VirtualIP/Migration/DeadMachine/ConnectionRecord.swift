@@ -7,7 +7,7 @@ package struct ConnectionRecord: Hashable, Sendable {
     ///
     /// A connection is idle if the client has acknowledged everything that was sent, and every byte received belongs to
     /// a request that has been responded to.
-    package struct Rest: Hashable, Sendable {
+    package struct IdleState: Hashable, Sendable {
         /// The negotiated TCP options. Their timestamp is a value that was already sent to the client.
         package var options: TCPConnectionImage.Options
         /// The sequence number of the next byte to send to the client (SND.NXT).
@@ -29,9 +29,9 @@ package struct ConnectionRecord: Hashable, Sendable {
     package var peer: SocketAddress
     /// The TCP state, or nil if the connection was busy. A busy connection cannot be rebuilt, but its client must be
     /// reset actively: while it waits for a response, it sends nothing that would trigger an RST.
-    package var rest: Rest?
+    package var rest: IdleState?
 
-    package init(place: UInt32, local: SocketAddress, peer: SocketAddress, rest: Rest?) {
+    package init(place: UInt32, local: SocketAddress, peer: SocketAddress, rest: IdleState?) {
         self.place = place
         self.local = local
         self.peer = peer
@@ -57,7 +57,7 @@ extension ConnectionRecord {
     /// unread or unacknowledged bytes.
     package init(_ image: TCPConnectionImage, place: UInt32) {
         let isAtRest = image.unread.isEmpty && image.unacknowledged.isEmpty
-        let rest = Rest(
+        let rest = IdleState(
             options: image.options, sendSequence: image.sendSequence, receiveSequence: image.receiveSequence)
         self.init(place: place, local: image.local, peer: image.peer, rest: isAtRest ? rest : nil)
     }
@@ -81,7 +81,7 @@ extension TCPConnectionImage {
     package var flow: ConnectionRecord.Flow { .init(local: local, peer: peer) }
 }
 
-package struct ConnectionRecords: Equatable, Sendable {
+package struct ConnectionRecordBatch: Equatable, Sendable {
     /// The maximum number of records in one message. A record takes about 60 bytes.
     package static let limit = 4096
     private static let version: UInt8 = 2
@@ -91,9 +91,9 @@ package struct ConnectionRecords: Equatable, Sendable {
     package init(_ records: [ConnectionRecord]) { self.records = records }
 
     /// Creates as many batches as needed for connections of which only the 4-tuple is known.
-    package static func notes(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecords] {
-        let records = ConnectionRecord.all(of: flows.prefix(SharedConnections.capacity))
-        return records.pieces(of: limit).map { ConnectionRecords(Array($0)) }
+    package static func notes(of flows: [ConnectionRecord.Flow]) -> [ConnectionRecordBatch] {
+        let records = ConnectionRecord.all(of: flows.prefix(ConnectionRecordTable.capacity))
+        return records.pieces(of: limit).map { ConnectionRecordBatch(Array($0)) }
     }
 
     package func encoded() -> [UInt8] {
@@ -103,7 +103,7 @@ package struct ConnectionRecords: Equatable, Sendable {
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
         records = try reader.readList("connections", limit: Self.limit)
@@ -118,7 +118,7 @@ extension ConnectionRecord: BinaryCodable {
         writer.write(optional: rest)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         place = try reader.read()
         let flow = try reader.read(Flow.self)
         (local, peer) = (flow.local, flow.peer)
@@ -132,7 +132,7 @@ extension ConnectionRecord.Flow: BinaryCodable {
         writer.write(peer)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         (local, peer) = (try reader.read(), try reader.read())
         guard local.ip.isIPv4 == peer.ip.isIPv4 else {
             throw .invalid(what: "pair of addresses", offset: reader.offset)
@@ -140,14 +140,14 @@ extension ConnectionRecord.Flow: BinaryCodable {
     }
 }
 
-extension ConnectionRecord.Rest: BinaryCodable {
+extension ConnectionRecord.IdleState: BinaryCodable {
     package func write(to writer: inout BinaryWriter) {
         writer.write(options)
         writer.write(sendSequence)
         writer.write(receiveSequence)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         options = try reader.read()
         (sendSequence, receiveSequence) = (try reader.read(), try reader.read())
     }

@@ -124,7 +124,7 @@ package struct TCPSegment: Equatable, Sendable {
         let pseudoHeader =
             source.networkBytes + destination.networkBytes + [0, Self.tcp, UInt8(count >> 8), UInt8(count & 0xff)]
         let padding: [UInt8] = count % 2 == 0 ? [] : [0]
-        let sum = Announcement.internetChecksum(pseudoHeader + bytes + padding)
+        let sum = NeighbourPacket.internetChecksum(pseudoHeader + bytes + padding)
         bytes[16] = UInt8(sum >> 8)
         bytes[17] = UInt8(truncatingIfNeeded: sum)
         return bytes

@@ -14,7 +14,7 @@ package struct OrphanList: Equatable, Sendable {
     /// `ConnectionRecordTable.capacity` clients are reset actively; the rest notice only when they send something.
     package init(_ images: [TCPConnectionImage], open: Set<ConnectionRecord.Flow>) {
         self.images = images
-        ended = Array(open.subtracting(images.lazy.map(\.flow)).prefix(SharedConnections.capacity))
+        ended = Array(open.subtracting(images.lazy.map(\.flow)).prefix(ConnectionRecordTable.capacity))
     }
 
     package var isEmpty: Bool { images.isEmpty && ended.isEmpty }
@@ -31,11 +31,11 @@ package struct OrphanList: Equatable, Sendable {
         return writer.bytes
     }
 
-    package init(decoding bytes: [UInt8]) throws(DecodingFault) {
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
         var reader = BinaryReader(bytes)
         try reader.expectVersion(Self.version)
-        images = try reader.readList("connections", limit: Custody.capacity)
-        ended = try reader.readList("ended connections", limit: SharedConnections.capacity)
+        images = try reader.readList("connections", limit: DescriptorStore.capacity)
+        ended = try reader.readList("ended connections", limit: ConnectionRecordTable.capacity)
         try reader.finish()
     }
 }

@@ -11,7 +11,7 @@ package final class ConnectionExporter: Sendable {
     private static let timeOfOne = Nanoseconds.microseconds(500)
     private static let pauseMilliseconds: Int32 = 1
 
-    private struct Awaited {
+    private struct PendingOffer {
         var move: UInt64
         var nextHolder: NodeID
         /// The number of connections that the next holder restored, or nil until it has acknowledged the offer.
@@ -19,11 +19,11 @@ package final class ConnectionExporter: Sendable {
     }
 
     private let host: any MigrationHost
-    private let tally: MoveTally
+    private let tally: MigrationStats
     private let rebuilder: ConnectionRebuilder?
-    private let awaited = Mutex<Awaited?>(nil)
+    private let awaited = Mutex<PendingOffer?>(nil)
 
-    init(_ host: any MigrationHost, tally: MoveTally, rebuilder: ConnectionRebuilder?) {
+    init(_ host: any MigrationHost, tally: MigrationStats, rebuilder: ConnectionRebuilder?) {
         self.host = host
         self.tally = tally
         self.rebuilder = rebuilder
@@ -41,7 +41,7 @@ package final class ConnectionExporter: Sendable {
         var exported = ExportedConnections(departing.addresses)
         for socket in departing.take() {
             do throws(SystemError) {
-                let captured = try RepairedSocket(capturing: FileDescriptor(owning: socket.descriptor))
+                let captured = try TCPRepairSocket(capturing: FileDescriptor(owning: socket.descriptor))
                 exported.add(captured, unread: socket.unread)
             } catch {
                 tally.lost(1)
@@ -55,7 +55,7 @@ package final class ConnectionExporter: Sendable {
     ///
     /// - Parameter flowsToReset: The connections that do not move, and whose clients `nextHolder` must reset.
     package func offer(_ exported: ExportedConnections, left: [ConnectionRecord.Flow], to nextHolder: NodeID) -> Bool {
-        awaited.withLock { $0 = Awaited(move: exported.move, nextHolder: nextHolder) }
+        awaited.withLock { $0 = PendingOffer(move: exported.move, nextHolder: nextHolder) }
         defer { awaited.withLock { $0 = nil } }
         for offer in MigrationOffer.all(move: exported.move, of: exported.addresses, exported.images, left: left) {
             host.send(.offer(offer), to: [nextHolder])

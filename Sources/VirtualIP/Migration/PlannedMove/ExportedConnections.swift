@@ -5,12 +5,12 @@ package struct ExportedConnections {
     /// A random ID by which both nodes identify the move.
     let move = UInt64.random(in: 1 ... .max)
     let addresses: [IPAddress]
-    private var captured: [(socket: RepairedSocket, unread: [UInt8])] = []
+    private var captured: [(socket: TCPRepairSocket, unread: [UInt8])] = []
     package private(set) var images: [TCPConnectionImage] = []
 
     package init(_ addresses: Set<IPAddress>) { self.addresses = Array(addresses) }
 
-    package mutating func add(_ socket: RepairedSocket, unread: [UInt8]) {
+    package mutating func add(_ socket: TCPRepairSocket, unread: [UInt8]) {
         captured.append((socket, unread))
         var image = socket.image
         image.putBack(unread)
@@ -25,14 +25,14 @@ package struct ExportedConnections {
 
     /// Resumes the connections on this node after a cancelled move. Those with unprocessed bytes are reset: the other
     /// node has these bytes too, and would process them again if this node died before the withdrawal arrived.
-    package func takeBack() -> [ArrivingConnection] {
+    package func takeBack() -> [MigratedConnection] {
         captured.compactMap { socket, unread in
             guard let descriptor = try? socket.resume() else { return nil }
             if !unread.isEmpty || !socket.image.unread.isEmpty {
                 Socket.resetWhenClosed(descriptor.raw)
                 return nil
             }
-            return ArrivingConnection(
+            return MigratedConnection(
                 DetachedSocket(descriptor: descriptor.take(), unread: unread), local: socket.image.local,
                 peer: socket.image.peer)
         }

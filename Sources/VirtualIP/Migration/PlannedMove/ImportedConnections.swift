@@ -11,7 +11,7 @@ package struct ImportedConnections {
         var offeredAt: Instant
         var count = 0
         /// The restored sockets, keyed by their local virtual address.
-        var waiting: [IPAddress: [RepairedSocket]] = [:]
+        var waiting: [IPAddress: [TCPRepairSocket]] = [:]
     }
 
     /// How long restored connections wait for their address before they are dropped.
@@ -37,7 +37,7 @@ package struct ImportedConnections {
             for address in addresses { moves[index].waiting[address] = nil }
         }
         let room = Self.connectionLimit - moves.reduce(0) { $0 + $1.count }
-        let sockets = RepairedSocket.restored(images.prefix(max(room, 0)))
+        let sockets = TCPRepairSocket.restored(images.prefix(max(room, 0)))
         let index = index(of: number, by: node, at: now)
         moves[index].count += sockets.count
         for socket in sockets { moves[index].waiting[socket.image.local.ip, default: []].append(socket) }
@@ -60,8 +60,8 @@ package struct ImportedConnections {
         moves.removeAll { $0.number == number && $0.node == node }
     }
 
-    package mutating func take(to held: Set<IPAddress>) -> [RepairedSocket] {
-        var arrived: [RepairedSocket] = []
+    package mutating func take(to held: Set<IPAddress>) -> [TCPRepairSocket] {
+        var arrived: [TCPRepairSocket] = []
         for index in moves.indices {
             for address in moves[index].waiting.keys where held.contains(address) {
                 arrived += moves[index].waiting.removeValue(forKey: address) ?? []
@@ -91,9 +91,9 @@ package struct ImportedConnections {
     }
 }
 
-extension RepairedSocket {
+extension TCPRepairSocket {
     /// Restores the connections with TCP_REPAIR and skips those that fail.
-    static func restored(_ images: some Sequence<TCPConnectionImage>) -> [RepairedSocket] {
+    static func restored(_ images: some Sequence<TCPConnectionImage>) -> [TCPRepairSocket] {
         images.compactMap { image in
             do throws(SystemError) { return try restored(image) } catch {
                 Log.debug("vip: cannot take over the connection from \(image.peer): \(error)")
@@ -103,11 +103,11 @@ extension RepairedSocket {
     }
 
     /// Restores a connection with TCP_REPAIR. If a stale socket occupies its 4-tuple, destroys that socket and retries.
-    static func restored(_ image: TCPConnectionImage) throws(SystemError) -> RepairedSocket {
-        do throws(SystemError) { return try RepairedSocket(restoring: image) } catch {
+    static func restored(_ image: TCPConnectionImage) throws(SystemError) -> TCPRepairSocket {
+        do throws(SystemError) { return try TCPRepairSocket(restoring: image) } catch {
             guard error.code == EADDRNOTAVAIL else { throw error }
         }
-        try ConnectionCensus().clear(image.flow, .goesOn)
-        return try RepairedSocket(restoring: image)
+        try SocketDiagnostics().clear(image.flow, .goesOn)
+        return try TCPRepairSocket(restoring: image)
     }
 }

@@ -33,7 +33,7 @@ package struct MigrationOffer: Equatable, Sendable {
             bytes += size
         }
         let carried = Set(images.map(\.flow))
-        let few = ConnectionRecord.all(of: left.lazy.filter { !carried.contains($0) }.prefix(ConnectionRecords.limit))
+        let few = ConnectionRecord.all(of: left.lazy.filter { !carried.contains($0) }.prefix(ConnectionRecordBatch.limit))
         return offers + [MigrationOffer(move: move, addresses: addresses, images: some, left: few, isLast: true)]
     }
 }
@@ -47,13 +47,13 @@ extension MigrationOffer: BinaryCodable {
         writer.write(list: left)
     }
 
-    package init(from reader: inout BinaryReader) throws(DecodingFault) {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
         move = try reader.read()
         let addresses = try reader.readAddresses("addresses of a move")
         self.addresses = addresses
         isLast = try reader.read(UInt8.self) == 1
         images = try reader.readList("connections", limit: Self.limit)
-        left = try reader.readList("connections to reset", limit: ConnectionRecords.limit)
+        left = try reader.readList("connections to reset", limit: ConnectionRecordBatch.limit)
         guard (images.map(\.local.ip) + left.map(\.local.ip)).allSatisfy(addresses.contains) else {
             throw .invalid(what: "address of a connection", offset: reader.offset)
         }

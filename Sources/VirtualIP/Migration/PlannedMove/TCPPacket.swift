@@ -19,14 +19,14 @@ struct TCPPacket {
     let destination: IPAddress
     /// The packet without any link-layer padding.
     private let bytes: ArraySlice<UInt8>
-    private let version: HeldArrivals.IPVersion
+    private let version: PacketRelayBuffer.IPVersion
     /// The byte range of the source and destination addresses in the IP header.
     private let addresses: Range<Int>
     private let segment: Int
     private let payload: Int
 
     /// Returns nil unless the packet is a well-formed, unfragmented TCP packet.
-    init?(_ packet: HeldArrivals.Packet) {
+    init?(_ packet: PacketRelayBuffer.Packet) {
         let bytes = packet.bytes
         func number(_ place: Int) -> Int { Int(bytes[place]) << 8 | Int(bytes[place + 1]) }
         let total: Int
@@ -73,7 +73,7 @@ struct TCPPacket {
         piece.replaceSubrange(segment + 16..<segment + 18, with: [0, 0])
         let padding: [UInt8] = length % 2 == 0 ? [] : [0]
         Self.write(
-            Announcement.internetChecksum(pseudoHeader + piece[segment...] + padding), to: &piece, at: segment + 16)
+            NeighbourPacket.internetChecksum(pseudoHeader + piece[segment...] + padding), to: &piece, at: segment + 16)
         return piece
     }
 
@@ -89,7 +89,7 @@ struct TCPPacket {
         case .four:
             Self.write(UInt16(truncatingIfNeeded: piece.count), to: &piece, at: 2)
             Self.write(0, to: &piece, at: 10)
-            Self.write(Announcement.internetChecksum(Array(piece[..<segment])), to: &piece, at: 10)
+            Self.write(NeighbourPacket.internetChecksum(Array(piece[..<segment])), to: &piece, at: 10)
         case .six: Self.write(UInt16(truncatingIfNeeded: piece.count - 40), to: &piece, at: 4)
         }
     }

@@ -75,7 +75,7 @@ extension AddressMover {
         .Flow]
     {
         do throws(SystemError) {
-            let left = Set(try ConnectionCensus().flows(to: addresses)).subtracting(exported.images.map(\.flow))
+            let left = Set(try SocketDiagnostics().flows(to: addresses)).subtracting(exported.images.map(\.flow))
             if !left.isEmpty {
                 Log.warning("vip: \(left.count) connections are still busy after \(timeout); closing them")
             }
@@ -104,7 +104,7 @@ extension AddressMover {
                     _ = FileDescriptor(owning: socket.descriptor)
                     return nil
                 }
-                return ArrivingConnection(socket, local: local, peer: peer)
+                return MigratedConnection(socket, local: local, peer: peer)
             })
     }
 }

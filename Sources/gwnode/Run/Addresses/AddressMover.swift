@@ -12,7 +12,7 @@ import VirtualIP
 /// 1. The next response on each connection announces the close, and in-flight requests get `timeout` to finish.
 /// 2. New connections are held back, idle ones are closed, and remaining requests get `maxHoldTime` to finish.
 /// 3. Leadership is handed over, or the loan starts or ends. The other node claims the addresses and receives the held
-/// connections (`ArrivalRelay`).
+/// connections (`PacketRelay`).
 ///
 /// Without the kernel gate, connections cannot be held back and step 2 is skipped.
 final class AddressMover: Sendable {
@@ -32,7 +32,7 @@ final class AddressMover: Sendable {
     /// Exports connections to the next holder. Nil if connection migration is disabled or unsupported.
     let exporter: ConnectionExporter?
     private let isMoving = Atomic(false)
-    let departures = AddressDepartures()
+    let departures = AddressDepartureCoordinator()
 
     init(
         raft: RaftNode<ClusterHost>, workers: WorkerPool, view: SharedClusterView, timeout: Nanoseconds,
@@ -123,7 +123,7 @@ final class AddressMover: Sendable {
         }
     }
 
-    private func clear(_ departure: Departure) {
+    private func clear(_ departure: AddressDeparture) {
         let movesConnections = movesConnections(departure.addresses, to: departure.nextHolder) { _ in
             departures.isWanted(departure) ? .begun : .refused
         } leave: {
@@ -186,7 +186,7 @@ final class AddressMover: Sendable {
 
     /// Sets which packets for `addresses` are held back. Returns whether the setting took effect in time.
     @discardableResult
-    func keepBack(_ hold: ArrivalHold, for addresses: Set<IPAddress>) -> Bool {
+    func keepBack(_ hold: IngressBlock, for addresses: Set<IPAddress>) -> Bool {
         raft.perform { $0.keepBack(hold, for: addresses) }
         return wait(until: .now() + Self.orderLimit) { view.current?.onHold == hold }
     }
@@ -199,7 +199,7 @@ final class AddressMover: Sendable {
     /// timeout or error.
     func hasConnections(_ addresses: Set<IPAddress>, until deadline: Instant, _ condition: (Int) -> Bool) -> Bool {
         do throws(SystemError) {
-            let census = try ConnectionCensus()
+            let census = try SocketDiagnostics()
             return try wait(until: deadline) { () throws(SystemError) in
                 condition(try census.connections(to: addresses))
             }

@@ -6,7 +6,7 @@ import VirtualIP
 /// This node's view of how well each node can serve clients. Nodes of the first release do not report their fitness and
 /// are left out.
 struct NodeFitness {
-    private(set) var nodes: [NodeID: Shortcomings] = [:]
+    private(set) var nodes: [NodeID: NodeImpairments] = [:]
     /// The voters that are not drained and have health-checked the backends.
     private(set) var voters: Set<NodeID> = []
     /// The voters that are eligible to become the leader.
@@ -15,12 +15,12 @@ struct NodeFitness {
     private let directory: MemberDirectory
 
     /// Collects the nodes' fitness. `reach` must have been computed from the state in `view`.
-    init(of view: ClusterView, _ reach: UpstreamReach, _ node: NodeConfiguration, _ serving: Serving, at now: Instant) {
+    init(of view: ClusterView, _ reach: UpstreamReachability, _ node: NodeConfiguration, _ serving: DataPlaneState, at now: Instant) {
         directory = MemberDirectory(of: view, node)
         let own = serving.supplement.current
         eligibility = LeaderEligibility(of: view, own: own)
-        func note(_ id: NodeID, _ supplement: NodeSupplement) {
-            nodes[id] = Shortcomings(
+        func note(_ id: NodeID, _ supplement: ReportExtension) {
+            nodes[id] = NodeImpairments(
                 closedPorts: Int(supplement.closedPorts),
                 lostUpstreams: reach.lost(by: id).count,
                 refusedAddresses: Int(supplement.refusedAddresses))

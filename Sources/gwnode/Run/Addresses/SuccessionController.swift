@@ -20,7 +20,7 @@ final class SuccessionController {
         self.mover = mover
     }
 
-    func update(_ view: ClusterView, own: NodeSupplement, at now: Instant) {
+    func update(_ view: ClusterView, own: ReportExtension, at now: Instant) {
         let current = LeaderEligibility(of: view, own: own)
         if current != eligibility, raft.perform({ $0.eligibility = current }) { eligibility = current }
         guard let leader = view.raft.leader, current.ineligible.contains(leader) else { return }
@@ -36,14 +36,14 @@ final class SuccessionController {
         } else if current.successor(ofOutdatedLeader: view.raft, view.state, reachable: reachable) == view.raft.id {
             lastAttempt = (view.raft.term, now)
             Log.warning("members: node \(leader) leads but is below the cluster's feature level; asking to take over")
-            let move = LeadershipMove(to: view.raft.id, author: node.node.name, at: .now())
-            raft.propose(Command.moveLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
+            let move = LeadershipTransferRequest(to: view.raft.id, author: node.node.name, at: .now())
+            raft.propose(ClusterCommand.moveLeadership(move).encoded(), timeout: Self.retryInterval) { _ in }
         }
     }
 }
 
 extension LeaderEligibility {
-    init(of view: ClusterView, own: NodeSupplement) {
+    init(of view: ClusterView, own: ReportExtension) {
         var nodes = [view.raft.id: own.capabilities]
         for (id, sighting) in view.sightings where view.raft.membership.contains(id) {
             nodes[id] = sighting.capabilities

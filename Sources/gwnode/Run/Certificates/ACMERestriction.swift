@@ -6,9 +6,9 @@ import TLS
 package enum ACMERestriction {
     private static let variable = "GWNODE_ACME_LOOPBACK_ONLY"
 
-    package static func check(_ directory: WebAddress) throws(TLSFailure) {
+    package static func check(_ directory: HTTPURL) throws(TLSError) {
         let isLoopback = directory.place.numericAddress?.ip.isLoopback ?? (directory.place.host == "localhost")
         if isLoopback || environmentVariable(variable) == nil { return }
-        throw TLSFailure("\(directory) is not on loopback; unset \(variable) to use it")
+        throw TLSError("\(directory) is not on loopback; unset \(variable) to use it")
     }
 }

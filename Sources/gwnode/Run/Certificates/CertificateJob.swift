@@ -6,10 +6,10 @@ import TLS
 /// The leader's state for obtaining one certificate from an ACME server, including the account key and the certificate
 /// key.
 struct CertificateJob {
-    let wanted: ManagedName
+    let wanted: ACMEManagedName
     let number: UInt64
     let term: Term
-    var run: ACMERun
+    var run: ACMEIssuance
     /// The URL of the ACME order, or nil until an order exists.
     var address: String?
     let accountSecret: SealedSecret
@@ -23,10 +23,10 @@ struct CertificateJob {
 
     /// Creates a job that resumes the ACME account and order from the replicated state, if they exist.
     init(
-        _ wanted: ManagedName, number: UInt64, term: Term, _ state: ManagedCertificates, _ sealing: SealingKey,
+        _ wanted: ACMEManagedName, number: UInt64, term: Term, _ state: ManagedCertificates, _ sealing: SealingKey,
         challenges: [ACMEChallenge.Kind]
-    ) throws(TLSFailure) {
-        guard let directory = WebAddress(wanted.directory) else { throw TLSFailure("not a URL: \(wanted.directory)") }
+    ) throws(TLSError) {
+        guard let directory = HTTPURL(wanted.directory) else { throw TLSError("not a URL: \(wanted.directory)") }
         try ACMERestriction.check(directory)
         self.wanted = wanted
         self.number = number
@@ -40,13 +40,13 @@ struct CertificateJob {
         // A stored account or order can be reused only if its key could be decrypted.
         let knownAccount = accountSecret == account?.key ? account?.address : nil
         address = secret == order?.key ? order?.address : nil
-        let external = try wanted.settings.externalAccount.map { account throws(TLSFailure) in
-            ACMERun.ExternalAccount(id: account.id, key: try ExternalAccountKey.read(account.key))
+        let external = try wanted.settings.externalAccount.map { account throws(TLSError) in
+            ACMEIssuance.ExternalAccount(id: account.id, key: try ExternalAccountKey.read(account.key))
         }
         // Reverse the order of the challenge types after each failure, because another type may succeed.
         let hasFailedOnce = (state.failures[wanted.name]?.count ?? 0) % 2 == 1
-        run = ACMERun(
-            ACMERun.Wish(
+        run = ACMEIssuance(
+            ACMEIssuance.Parameters(
                 name: wanted.name, directory: directory, email: wanted.settings.email, externalAccount: external,
                 challenges: hasFailedOnce ? challenges.reversed() : challenges, accountKey: accountKey, key: key),
             account: knownAccount, order: address, at: .now())
@@ -55,7 +55,7 @@ struct CertificateJob {
     /// Decrypts the stored key. Generates and encrypts a new key if there is none or it cannot be decrypted.
     private static func key(
         _ sealed: SealedSecret?, _ sealing: SealingKey, for purpose: String
-    ) throws(TLSFailure) -> (PrivateKey, SealedSecret) {
+    ) throws(TLSError) -> (PrivateKey, SealedSecret) {
         if let sealed, let text = sealing.open(sealed, for: purpose) { return (try PrivateKey.read(text), sealed) }
         let key = try PrivateKey.make()
         return (key, try sealing.seal(key.text, for: purpose))
@@ -66,10 +66,10 @@ struct CertificateJob {
     }
 
     /// Validates an issued chain by loading it as a listener would, and returns the record to replicate.
-    func certificate(_ chain: [UInt8]) throws(TLSFailure) -> ManagedCertificate {
+    func certificate(_ chain: [UInt8]) throws(TLSError) -> ManagedCertificate {
         let certificate = try ServerCertificate(chain: chain, key: key, name: wanted.name)
         guard certificate.names.contains(wanted.name), chain.count <= ManagedCertificates.Limit.chainBytes else {
-            throw TLSFailure("the ACME server issued a certificate that is for another name or is too large")
+            throw TLSError("the ACME server issued a certificate that is for another name or is too large")
         }
         return ManagedCertificate(
             directory: wanted.directory, chain: chain, key: secret, startSeconds: Int64(certificate.startSeconds),

@@ -14,7 +14,7 @@ struct CertificateProblem {
 
     /// Creates the problem for files of `owner` that cannot be loaded.
     init(
-        _ owner: String, _ files: String, _ failure: TLSFailure, _ severity: Problem.Severity, effect: String,
+        _ owner: String, _ files: String, _ failure: TLSError, _ severity: Problem.Severity, effect: String,
         isBridged: Bool
     ) {
         problem = Problem(
@@ -26,7 +26,7 @@ struct CertificateProblem {
 
     /// Creates the problem for a certificate in use that has expired or expires soon. Returns nil if the expiry is not
     /// near.
-    init?(_ owner: String, _ end: CertificateEnd, at now: Int, effect: String) {
+    init?(_ owner: String, _ end: CertificateExpiry, at now: Int, effect: String) {
         guard let warning = end.warning(at: now) else { return nil }
         problem = Problem(
             "\(Self.subjects) end of \(owner): \(end.file)", end.seconds <= now ? .outage : .warning,

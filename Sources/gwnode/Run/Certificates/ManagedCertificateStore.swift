@@ -11,7 +11,7 @@ struct ManagedCertificateStore {
     private var isUnsaved = false
     /// The certificates that this node could decrypt and load, by host name. Each certificate has exactly one name.
     private(set) var usable: [String: ServerCertificate] = [:]
-    private(set) var challenge: ChallengeCertificate?
+    private(set) var challenge: ACMEChallengeCertificate?
 
     init(dataDirectory: String) { path = "\(dataDirectory)/last-known-certificates" }
 
@@ -41,7 +41,7 @@ struct ManagedCertificateStore {
     private static func read(_ entry: ManagedCertificate, _ name: String, _ key: SealingKey?) -> ServerCertificate? {
         // A missing encryption key is not logged here, because `EncryptionKeyController` reports it.
         guard let text = key?.open(entry.key, for: ManagedCertificate.purpose(name)) else { return nil }
-        do throws(TLSFailure) {
+        do throws(TLSError) {
             return try ServerCertificate(chain: entry.chain, key: try PrivateKey.read(text), name: name)
         } catch {
             Log.error("acme: cannot use the certificate for \(name): \(error)")
@@ -49,10 +49,10 @@ struct ManagedCertificateStore {
         }
     }
 
-    private static func challenge(of order: CertificateOrder?) -> ChallengeCertificate? {
+    private static func challenge(of order: CertificateOrder?) -> ACMEChallengeCertificate? {
         guard let order, let challenge = order.challenge, challenge.kind == .tls else { return nil }
-        do throws(TLSFailure) {
-            return try ChallengeCertificate(name: order.name, authorization: challenge.authorization)
+        do throws(TLSError) {
+            return try ACMEChallengeCertificate(name: order.name, authorization: challenge.authorization)
         } catch {
             Log.error("acme: cannot create the TLS-ALPN-01 challenge certificate: \(error)")
             return nil

@@ -26,10 +26,10 @@ enum ControlLoop {
 
     /// Runs the control loop until it receives `Event.stop`.
     static func run(
-        _ mailbox: Mailbox<Event>, _ serving: ServingControl, _ proposer: Proposer, _ proposals: OwnProposals,
-        _ members: MembershipKeeper,
-        _ scaling: ScalingKeeper, _ addresses: VirtualAddressPlan, _ fitness: FitnessKeeper, _ limits: LimitKeeper,
-        _ certificates: CertificateKeeper, _ services: NodeServices,
+        _ mailbox: Mailbox<Event>, _ serving: DataPlaneController, _ proposer: Proposer, _ proposals: ProposalController,
+        _ members: MembershipController,
+        _ scaling: ScalingController, _ addresses: VirtualAddressFilter, _ fitness: FitnessController, _ limits: RateLimitController,
+        _ certificates: CertificateController, _ services: NodeAdminServices,
         tellWatchers: () -> Void
     ) {
         while true {

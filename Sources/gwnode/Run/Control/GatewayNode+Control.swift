@@ -10,40 +10,40 @@ extension GatewayNode {
     /// The control thread's entry point. Creates the controllers and runs the control loop.
     static func runControl(
         _ configuration: NodeConfiguration, _ seed: SeedConfiguration?, _ events: Mailbox<ControlLoop.Event>,
-        _ view: SharedClusterView, _ serving: Serving, _ workers: WorkerPool, _ prober: HealthProber,
-        _ names: NameService, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover, _ renewals: SharedRenewals,
-        _ services: NodeServices,
-        _ custody: Custody?, _ troubles: AddressTroubles, _ limits: LimitKeeper,
+        _ view: SharedClusterView, _ serving: DataPlaneState, _ workers: WorkerPool, _ prober: HealthProber,
+        _ names: DNSResolverThread, _ raft: RaftNode<ClusterHost>, _ mover: AddressMover, _ renewals: SharedRegistrationRenewals,
+        _ services: NodeAdminServices,
+        _ custody: DescriptorStore?, _ troubles: AddressProblemReporter, _ limits: RateLimitController,
         _ encryptionKeys: EncryptionKeyInbox, isUpgrade: Bool,
         tellWatchers: () -> Void,
         setPeers: @escaping ([SocketAddress]) -> Void
     ) {
         let proposer = Proposer(raft, serving.supplement)
-        let keeper = NameKeeper(names, serving)
-        let issuerKeys = IssuerKeyKeeper(workers.tokenKeys)
-        let proposals = OwnProposals(
+        let keeper = DNSController(names, serving)
+        let issuerKeys = IssuerKeyController(workers.tokenKeys)
+        let proposals = ProposalController(
             node: configuration, view: view, serving: serving, seed: seed, renewals: renewals, names: keeper,
             issuerKeys: issuerKeys,
             propose: proposer.propose, takeSample: services.liveBoard.takeSample,
             publishInfo: { raft.publish(info: $0) },
             send: { raft.send(note: $0, to: $1) },
             membersBelow: { services.sources(of: view.current, isStale: true).members(below: $0) })
-        let addresses = VirtualAddressPlan(node: configuration, view: view, supplement: serving.supplement) {
+        let addresses = VirtualAddressFilter(node: configuration, view: view, supplement: serving.supplement) {
             addresses, ports in
             custody?.addresses = Set(addresses)
             raft.perform { $0.serve(addresses: addresses, ports: ports) }
         }
-        let encryption = EncryptionKeyKeeper(configuration, serving.supplement, encryptionKeys) {
+        let encryption = EncryptionKeyController(configuration, serving.supplement, encryptionKeys) {
             raft.send(note: $0, to: $1)
         }
-        let certificates = CertificateKeeper(
+        let certificates = CertificateController(
             view: view, supplement: serving.supplement, keys: encryption,
-            lookUp: NameSources(servers: configuration.nameServers).lookUp,
+            lookUp: DNSSources(servers: configuration.nameServers).lookUp,
             propose: proposer.propose, wake: { events.post(.perform {}) })
-        let control = ServingControl(
+        let control = DataPlaneController(
             node: configuration, view: view, serving: serving, workers: workers, prober: prober, names: keeper,
             issuerKeys: issuerKeys, encryption: encryption,
-            neighbours: CacheNeighbours(of: configuration.node.id, secret: serving.supplement.current.cacheSecret) {
+            neighbours: CachePeerTracker(of: configuration.node.id, secret: serving.supplement.current.cacheSecret) {
                 var addresses = [configuration.node.id: raft.listenAddress]
                 for peer in raft.status?.peers ?? [] { addresses[peer.id] = addresses[peer.id] ?? peer.resolved }
                 return addresses
@@ -52,9 +52,9 @@ extension GatewayNode {
                 proposals.replaceBackends(of: configuration)
                 certificates.adopt(configuration)
             })
-        let scaling = ScalingKeeper(node: configuration, services: services, propose: proposer.propose)
-        let members = MembershipKeeper(node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
-        let fitness = FitnessKeeper(
+        let scaling = ScalingController(node: configuration, services: services, propose: proposer.propose)
+        let members = MembershipController(node: configuration, view: view, raft: raft, mover: mover, setPeers: setPeers)
+        let fitness = FitnessController(
             node: configuration, view: view, serving: serving, mover: mover, troubles: troubles,
             succession: SuccessionController(node: configuration, raft: raft, mover: mover)
         ) { nodes in raft.perform { $0.avoid(nodes) } }

@@ -16,7 +16,7 @@ struct LastKnownConfiguration {
 
     /// Returns the saved configuration, or nil if the file is missing or cannot be parsed.
     func load() -> GatewayConfiguration? {
-        guard let bytes = try? readFile(path, limit: Command.Limit.sourceBytes) else { return nil }
+        guard let bytes = try? readFile(path, limit: ClusterCommand.Limit.sourceBytes) else { return nil }
         do throws(ConfigurationProblems) {
             return try GatewayConfiguration.reading(bytes, file: path, of: .stored).value
         } catch {

@@ -19,7 +19,7 @@ struct LastKnownMembers {
     func load() -> [PeerAddress] {
         guard access(path, F_OK) == 0 else { return [] }
         do {
-            let text = try SealedText.decode(readFile(path, limit: Self.byteLimit), title: Self.title)
+            let text = try ChecksummedTextFile.decode(readFile(path, limit: Self.byteLimit), title: Self.title)
             return text.lines.compactMap { line in
                 guard let id = UInt64(line.key), id > 0, HostPort(parsing: line.value) != nil else { return nil }
                 return PeerAddress(id: NodeID(id), address: line.value)
@@ -31,9 +31,9 @@ struct LastKnownMembers {
     }
 
     func save(_ members: [PeerAddress]) {
-        let lines = members.map { SealedText.Line(key: "\($0.id)", value: $0.address) }
+        let lines = members.map { ChecksummedTextFile.Line(key: "\($0.id)", value: $0.address) }
         do throws(SystemError) {
-            try replaceFile(path, with: SealedText(title: Self.title, lines: lines).encoded())
+            try replaceFile(path, with: ChecksummedTextFile(title: Self.title, lines: lines).encoded())
         } catch {
             Log.warning("members: cannot save the members' addresses: \(error)")
         }

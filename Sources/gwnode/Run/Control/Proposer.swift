@@ -12,15 +12,15 @@ final class Proposer: Sendable {
     private static let problemLifetime = Nanoseconds.seconds(60)
 
     private let raft: RaftNode<ClusterHost>
-    private let supplement: OwnSupplement
+    private let supplement: LocalReportExtension
     private let problemExpiry = Mutex<Instant?>(nil)
 
-    init(_ raft: RaftNode<ClusterHost>, _ supplement: OwnSupplement) {
+    init(_ raft: RaftNode<ClusterHost>, _ supplement: LocalReportExtension) {
         self.raft = raft
         self.supplement = supplement
     }
 
-    @Sendable func propose(_ command: Command, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
+    @Sendable func propose(_ command: ClusterCommand, timeout: Nanoseconds, done: @escaping @Sendable () -> Void) {
         raft.propose(command.encoded(), timeout: timeout) { [self] result in
             if case .failure(.beyondLimit(let fault)) = result { report(fault, in: command) }
             done()
@@ -36,7 +36,7 @@ final class Proposer: Sendable {
         }
     }
 
-    private func report(_ fault: DecodingFault, in command: Command) {
+    private func report(_ fault: BinaryDecodingError, in command: ClusterCommand) {
         let what = "the cluster cannot store \(command.subject): \(fault.problem)"
         problemExpiry.withLock { expiry in
             if expiry == nil { Log.error("raft: \(what)") }
@@ -46,7 +46,7 @@ final class Proposer: Sendable {
     }
 }
 
-extension Command {
+extension ClusterCommand {
     fileprivate var subject: String {
         switch self {
         case .applyConfiguration: "the gateway file"

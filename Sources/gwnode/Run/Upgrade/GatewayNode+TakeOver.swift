@@ -8,14 +8,14 @@ import VirtualIP
 extension GatewayNode {
     private static let pauseMilliseconds: Int32 = 2
     /// How long the new process must serve before the old process may discard the state that it keeps for a rollback.
-    private static let provingTime = UpgradeSequence.Limit.proving / 2
+    private static let provingTime = UpgradeStateMachine.Timeout.proving / 2
     /// The time to wait for certificates that are just being renewed. After that, serving the other listeners is better
     /// than serving none.
-    private static let renewalPatience = UpgradeSequence.Limit.switching / 2
+    private static let renewalPatience = UpgradeStateMachine.Timeout.switching / 2
 
     /// Starts the thread that reports this process's progress to the old process and receives its client connections.
-    func takeOver(from oldProcess: OldProcess, _ passed: PassedNode) throws(StartFailure) {
-        let thread = try StartFailure.wrap { () throws(SystemError) in
+    func takeOver(from oldProcess: OldProcess, _ passed: InheritedNodeState) throws(StartupError) {
+        let thread = try StartupError.wrap { () throws(SystemError) in
             try Posix.Thread(name: "take-over", stackBytes: 1 << 20) { [self] in
                 let patience = Instant.now() + Self.renewalPatience
                 while !servesWell(passed, renewalsUntil: patience) { _ = poll(nil, 0, Self.pauseMilliseconds) }
@@ -29,7 +29,7 @@ extension GatewayNode {
 
     /// Returns whether this process has fully replaced the old one: it sees a quorum if the old process did, and it
     /// serves the same listeners. The old process waits only a limited time for this.
-    private func servesWell(_ passed: PassedNode, renewalsUntil patience: Instant) -> Bool {
+    private func servesWell(_ passed: InheritedNodeState, renewalsUntil patience: Instant) -> Bool {
         guard let raft = view.current?.raft, raft.hasQuorum || !passed.hadQuorum else { return false }
         var missing = workers.inherited
         // A node that is no longer the leader does not need listeners on virtual addresses, except those that it has

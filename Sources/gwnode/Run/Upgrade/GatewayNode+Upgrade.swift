@@ -9,7 +9,7 @@ import VirtualIP
 extension GatewayNode {
     private static let readingLimit = Nanoseconds.seconds(10)
 
-    enum Replacement: Equatable, Sendable {
+    enum UpgradeState: Equatable, Sendable {
         case none
         case underWay
         /// The new process has taken over, and this process has finished the connections that could not move.
@@ -29,7 +29,7 @@ extension GatewayNode {
 
     /// Starts the executable that is now installed at this process's original path, and lets it take over. `done` is
     /// called when the upgrade has succeeded or failed, possibly on another thread.
-    func upgrade(done: @escaping UpgradeDesk.Completion) {
+    func upgrade(done: @escaping UpgradeTrigger.Completion) {
         if let obstacle = obstacleToUpgrade ?? reserve() { return done(.failure(.upgrade(obstacle))) }
         do throws(SystemError) {
             let thread = try Posix.Thread(name: "upgrade", stackBytes: 1 << 20) { [self] in runUpgrade(done) }
@@ -40,9 +40,9 @@ extension GatewayNode {
         }
     }
 
-    private func runUpgrade(_ done: UpgradeDesk.Completion) {
+    private func runUpgrade(_ done: UpgradeTrigger.Completion) {
         Log.info("upgrade: starting \(program) to replace this process", [.event("upgrade-begun")])
-        let run = UpgradeRun(self, program: program)
+        let run = UpgradeDriver(self, program: program)
         switch certificateAtStake.map({ .kept(because: $0) }) ?? run.run() {
         case .kept(let reason):
             Log.error(
@@ -91,8 +91,8 @@ extension GatewayNode {
     }
 
     /// Serves the connections that could not move to the new process until they close.
-    private func leave(_ run: UpgradeRun) {
-        if let pid = run.newProcessID { ServiceManager().nameMainProcess(pid) }
+    private func leave(_ run: UpgradeDriver) {
+        if let pid = run.newProcessID { SystemdNotifier().nameMainProcess(pid) }
         // Health checks are no longer needed: the remaining requests end soon, or are streams that already have a
         // backend.
         prober.stop()
@@ -104,7 +104,7 @@ extension GatewayNode {
         end(.done)
     }
 
-    private func end(_ how: Replacement) { replacement.withLock { $0 = how } }
+    private func end(_ how: UpgradeState) { replacement.withLock { $0 = how } }
 
     private func reserve() -> String? {
         let isFree = replacement.withLock { replacement in

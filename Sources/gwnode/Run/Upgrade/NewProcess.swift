@@ -8,7 +8,7 @@ final class NewProcess {
     static let command = "take-over"
 
     /// The result of waiting for a message from the new process.
-    enum Word {
+    enum ReceiveResult {
         case message(UpgradeMessage)
         case nothing
         case end
@@ -28,16 +28,16 @@ final class NewProcess {
         let ends = try DescriptorChannel.pair()
         channel = ends.near
         starter = try ChildProcess(
-            program, [Self.command, configPath], input: ends.far.raw, environment: Readiness.environment)
+            program, [Self.command, configPath], input: ends.far.raw, environment: TakeoverPreflight.environment)
     }
 
-    func receive(until deadline: Instant) -> Word {
+    func receive(until deadline: Instant) -> ReceiveResult {
         switch channel.receive(until: deadline) {
         case .nothing: return .nothing
         case .end: return .end
         case .datagram(let bytes, let descriptors):
             for descriptor in descriptors { close(descriptor) }
-            do throws(DecodingFault) {
+            do throws(BinaryDecodingError) {
                 let message = try UpgradeMessage(decoding: bytes)
                 if case .hello(let pid) = message, process == nil {
                     self.pid = pid

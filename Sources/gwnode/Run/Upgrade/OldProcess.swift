@@ -11,7 +11,7 @@ final class OldProcess: Sendable {
     private static let patience = Nanoseconds.seconds(20)
 
     private let channel: DescriptorChannel
-    private let readiness = Readiness()
+    private let readiness = TakeoverPreflight()
 
     /// Detaches from the parent process and connects to the old process through standard input. Must be called before
     /// this process starts a second thread, because it forks.
@@ -35,29 +35,29 @@ final class OldProcess: Sendable {
     /// - Parameter localOffer: This process's settings, which must be compatible with those of the old process.
     func takeOver(
         _ node: NodeConfiguration, _ own: UpgradeOffer, version: String
-    ) throws(StartFailure) -> PassedNode {
+    ) throws(StartupError) -> InheritedNodeState {
         guard case (.offer(let offer), _) = try next() else {
-            throw StartFailure("the running node did not start the upgrade protocol")
+            throw StartupError("the running node did not start the upgrade protocol")
         }
-        if let obstacle = offer.obstacle(for: own) ?? readiness.obstacle(node) { throw StartFailure(obstacle) }
+        if let obstacle = offer.obstacle(for: own) ?? readiness.obstacle(node) { throw StartupError(obstacle) }
         tell(.prepared(version: version))
         var listeners: [SocketAddress: [Int32]] = [:]
         while true {
             switch try next(for: Self.patience) {
             case (.listeners(let address), let sockets): listeners[address, default: []] += sockets
             case (.state(let state), let descriptors):
-                guard let passed = PassedNode(state, descriptors, listeners: listeners) else {
-                    throw StartFailure("the running node sent incomplete data")
+                guard let passed = InheritedNodeState(state, descriptors, listeners: listeners) else {
+                    throw StartupError("the running node sent incomplete data")
                 }
                 return passed
-            case _: throw StartFailure("the running node sent an unexpected message")
+            case _: throw StartupError("the running node sent an unexpected message")
             }
         }
     }
 
     /// Receives a batch of client connections from the old process. Returns nil if none arrived, and an empty list if
     /// the old process has closed the channel.
-    func connections(until deadline: Instant) -> [ArrivingConnection]? {
+    func connections(until deadline: Instant) -> [MigratedConnection]? {
         switch channel.receive(until: deadline) {
         case .nothing: return nil
         case .end: return []
@@ -74,19 +74,19 @@ final class OldProcess: Sendable {
                     close(descriptor)
                     return nil
                 }
-                return ArrivingConnection(
+                return MigratedConnection(
                     DetachedSocket(descriptor: descriptor, unread: unread), local: local, peer: peer)
             }
         }
     }
 
-    private func next(for limit: Nanoseconds = patience) throws(StartFailure) -> (UpgradeMessage, [Int32]) {
+    private func next(for limit: Nanoseconds = patience) throws(StartupError) -> (UpgradeMessage, [Int32]) {
         switch channel.receive(until: .now() + limit) {
-        case .nothing: throw StartFailure("the running node did not respond in time")
-        case .end: throw StartFailure("the running node canceled the upgrade")
+        case .nothing: throw StartupError("the running node did not respond in time")
+        case .end: throw StartupError("the running node canceled the upgrade")
         case .datagram(let bytes, let descriptors):
-            do throws(DecodingFault) { return (try UpgradeMessage(decoding: bytes), descriptors) } catch {
-                throw StartFailure("cannot read the running node's message: \(error)")
+            do throws(BinaryDecodingError) { return (try UpgradeMessage(decoding: bytes), descriptors) } catch {
+                throw StartupError("cannot read the running node's message: \(error)")
             }
         }
     }
@@ -94,21 +94,21 @@ final class OldProcess: Sendable {
 
 /// The state and descriptors that the new process inherits from the old process in an upgrade. The receiver owns the
 /// descriptors.
-struct PassedNode: Sendable {
-    let raft: PassedRaft
+struct InheritedNodeState: Sendable {
+    let raft: InheritedRaftState
     let admin: Int32
     let notices: Int32?
-    let `guard`: PassedGuard?
+    let `guard`: GuardHandoff?
     let listeners: [SocketAddress: [Int32]]
     let hadQuorum: Bool
 
-    init?(_ state: PassedState, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
-        let ofGuard = state.watch == nil ? 0 : PassedGuard.descriptorCount
+    init?(_ state: UpgradeResumeState, _ descriptors: [Int32], listeners: [SocketAddress: [Int32]]) {
+        let ofGuard = state.watch == nil ? 0 : GuardHandoff.descriptorCount
         guard descriptors.count == 3 + (state.hasNotices ? 1 : 0) + ofGuard else { return nil }
-        raft = PassedRaft(lock: descriptors[0], listener: descriptors[1], continuation: state.continuation)
+        raft = InheritedRaftState(lock: descriptors[0], listener: descriptors[1], continuation: state.continuation)
         admin = descriptors[2]
         notices = state.hasNotices ? descriptors[3] : nil
-        `guard` = state.watch.flatMap { PassedGuard($0, descriptors.suffix(ofGuard)) }
+        `guard` = state.watch.flatMap { GuardHandoff($0, descriptors.suffix(ofGuard)) }
         self.listeners = listeners
         hadQuorum = state.hadQuorum
     }

@@ -8,17 +8,17 @@ import VirtualIP
 /// duplicates that stay open until the new process has proven itself, so that a failed upgrade does not lose the
 /// connections in the accept queues.
 final class SuspendedNode {
-    private let continuation: Continuation?
+    private let continuation: RaftResumeState?
     private let hadQuorum: Bool
     private let listeners: [SocketAddress: [Int32]]
     /// The descriptors of the data directory lock, the Raft listener and the admin listener, in this order.
     private let sockets: [Int32]
     private let notices: Int32?
-    private let passed: PassedGuard?
+    private let passed: GuardHandoff?
 
     init(
-        continuation: Continuation?, hadQuorum: Bool, listeners: [SocketAddress: [Int32]], sockets: [Int32],
-        notices: Int32?, passed: PassedGuard?
+        continuation: RaftResumeState?, hadQuorum: Bool, listeners: [SocketAddress: [Int32]], sockets: [Int32],
+        notices: Int32?, passed: GuardHandoff?
     ) {
         self.continuation = continuation
         self.hadQuorum = hadQuorum
@@ -44,7 +44,7 @@ final class SuspendedNode {
                 guard newProcess.send(.listeners(address), Array(part)) else { return false }
             }
         }
-        let state = PassedState(
+        let state = UpgradeResumeState(
             continuation: continuing ? continuation : nil, hadQuorum: hadQuorum, hasNotices: notices != nil,
             watch: passed?.watch)
         return newProcess.send(.state(state), sockets + extras)

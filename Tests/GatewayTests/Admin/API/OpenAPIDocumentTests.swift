@@ -86,9 +86,9 @@ import Testing
 
     @Test func anUnknownPathIsAnsweredWithWhereToLook() {
         #expect {
-            try AdminRoute.find(Self.request(.get, ["v1", "nothing"]), names: [])
+            try AdminAction.find(Self.request(.get, ["v1", "nothing"]), names: [])
         } throws: { error in
-            let body = (error as? AdminRoute.Refused)?.response.body ?? []
+            let body = (error as? AdminAction.Rejection)?.response.body ?? []
             return String(decoding: body, as: UTF8.self).contains("/v1/openapi.json")
         }
     }

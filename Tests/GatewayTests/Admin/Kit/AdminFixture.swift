@@ -8,17 +8,17 @@ import VirtualIP
 /// A fake node for admin API tests. It applies changes locally, without consensus, and records the requests that it
 /// receives.
 final class FakeNode: Sendable {
-    struct Held {
+    struct FakeStorage {
         var state = ClusterState()
         var modes: [BackendKey: BackendMode] = [:]
         var lastUpload: ConfigurationUpload?
-        var wishes: [MemberChange.Wish] = []
+        var wishes: [MemberChange.Request] = []
         var moves: [NodeID?] = []
-        var keys = KeySpace()
+        var keys = KeyValueStore()
 
         init() { _ = apply(ConfigurationUpload(source: "// first\n{}", name: "first", author: "test")) }
 
-        mutating func apply(_ upload: ConfigurationUpload) -> Result<AppliedConfiguration, AdminFailure> {
+        mutating func apply(_ upload: ConfigurationUpload) -> Result<AppliedConfiguration, AdminError> {
             let change = ConfigurationChange(
                 source: upload.source, configuration: Sample.configuration, expectedRevision: upload.expectedRevision,
                 author: upload.author, message: upload.message, at: WallTime(millisecondsSince1970: 0))
@@ -30,7 +30,7 @@ final class FakeNode: Sendable {
         }
     }
 
-    let held = Mutex(Held())
+    let held = Mutex(FakeStorage())
     let unreadiness = Mutex<String?>(nil)
     /// The cluster view that event stream subscribers receive.
     let view = Mutex(Sample.view)
@@ -110,8 +110,8 @@ final class FakeNode: Sendable {
             }, begin: {})
     }
 
-    private var registrations: AdminServices.Registering {
-        AdminServices.Registering(
+    private var registrations: AdminServices.RegistrationServices {
+        AdminServices.RegistrationServices(
             put: { key, registration, completion in
                 let change = RegistrationChange(
                     key: key, registration: registration, at: WallTime(millisecondsSince1970: 0))
@@ -130,8 +130,8 @@ final class FakeNode: Sendable {
             })
     }
 
-    private var keys: AdminServices.Keys {
-        AdminServices.Keys(
+    private var keys: AdminServices.KeyValueServices {
+        AdminServices.KeyValueServices(
             read: { key, _, completion in completion(.success(self.held.withLock { $0.keys.records[key] })) },
             list: { prefix, _, completion in
                 completion(.success(self.held.withLock { $0.keys }.listing(prefix: prefix)))
@@ -148,7 +148,7 @@ final class FakeNode: Sendable {
     private func apply(
         _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
     ) {
-        let result = held.withLock { held -> Result<AppliedConfiguration, AdminFailure> in
+        let result = held.withLock { held -> Result<AppliedConfiguration, AdminError> in
             held.lastUpload = upload
             if upload.source.contains("bad") { return .failure(.invalid(["\(upload.name):1:1: x: bad; good"])) }
             return held.apply(upload)
@@ -181,12 +181,12 @@ enum Sample {
         NodeReport(
             pid: pid, version: "0.1.0", role: role, term: Term(3), commitIndex: LogIndex(17),
             appliedIndex: LogIndex(applied), heldAddresses: holds, fence: .guard,
-            engine: .epoll, noticeKey: NoticeKey(first: 1, second: 2),
+            engine: .epoll, noticeKey: NoticeSigningKey(first: 1, second: 2),
             activeRequests: active == 0 ? [:] : [FakeNode.backend: active])
     }
 
     /// The tracker is shared so that repeated evaluations report the same start time for a problem.
-    private static let beginnings = ProblemBeginnings()
+    private static let beginnings = ProblemStartTimeTracker()
 
     static func sources() -> StatusSources {
         let now = Instant.zero + .seconds(100)
@@ -227,16 +227,16 @@ enum Sample {
         return sources
     }
 
-    static var view: LiveView {
+    static var view: LiveClusterView {
         let live = sources().liveDocument(at: WallTime(millisecondsSince1970: 0))
-        return LiveView(
+        return LiveClusterView(
             node: NodeDocument(
                 id: 2, name: "gw2", cluster: "demo", pid: 1, version: "0.1.0", startedAt: "2026-11-22T13:07:05.123Z"),
             status: sources().document(), live: live, history: [live.point], journal: sources().state.journal)
     }
 
-    static var measures: UpstreamMeasures {
-        var measures = UpstreamMeasures()
+    static var measures: UpstreamStats {
+        var measures = UpstreamStats()
         measures.responses[1] = 3
         measures.durations.record(.microseconds(100))
         measures.durations.record(.milliseconds(3))

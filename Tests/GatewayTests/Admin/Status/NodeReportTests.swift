@@ -12,15 +12,15 @@ import VirtualIP
         var ejecting = report
         ejecting.ejected = [FakeNode.backend]
         ejecting.problems = ["listener web: no certificate", "listener api: no key"]
-        ejecting.moved = MovedConnections(away: 1, here: 2, lost: 3, guarded: 4)
-        ejecting.rebuilt = RebuiltConnections(here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
-        ejecting.queues = [UpstreamQueue(upstream: "app", waiting: 3, isUpstreamFull: true)]
+        ejecting.moved = MovedConnectionCounts(away: 1, here: 2, lost: 3, guarded: 4)
+        ejecting.rebuilt = RebuiltConnectionCounts(here: 1, ended: 2, gone: 3, known: 4, refused: 5, shared: 6)
+        ejecting.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: true)]
         ejecting.guardIdentity = GuardIdentity(pid: 8, version: "1.2")
         #expect(try NodeReport(decoding: ejecting.encoded()) == ejecting)
     }
 
     @Test func isToldSoonWhenItSaysSomethingNewAndElseNowAndThen() {
-        var pace = ReportPace()
+        var pace = NodeReportScheduler()
         let begin = Instant.zero + .seconds(100)
         func told(_ report: NodeReport, after milliseconds: UInt64) -> Bool {
             let now = begin + .milliseconds(milliseconds)
@@ -34,7 +34,7 @@ import VirtualIP
         busy.activeRequests = [:]
         #expect(told(busy, after: 2100))
         var sampled = busy
-        sampled.sample = LiveSampleTests.sample(requests: 0, milliseconds: 0)
+        sampled.sample = TrafficSampleTests.sample(requests: 0, milliseconds: 0)
         #expect(!told(sampled, after: 2150), "not so soon")
         #expect(told(sampled, after: 2200))
         busy.role = .follower
@@ -44,22 +44,22 @@ import VirtualIP
     @Test func cutShortOrLongerIsRefused() {
         let bytes = report.encoded()
         for length in 0..<bytes.count {
-            #expect(throws: DecodingFault.self) { try NodeReport(decoding: Array(bytes.prefix(length))) }
+            #expect(throws: BinaryDecodingError.self) { try NodeReport(decoding: Array(bytes.prefix(length))) }
         }
-        #expect(throws: DecodingFault.trailingBytes(offset: bytes.count)) {
+        #expect(throws: BinaryDecodingError.trailingBytes(offset: bytes.count)) {
             try NodeReport(decoding: bytes + [0])
         }
-        #expect(throws: DecodingFault.unknownVersion(99)) { try NodeReport(decoding: [99]) }
+        #expect(throws: BinaryDecodingError.unknownVersion(99)) { try NodeReport(decoding: [99]) }
     }
 
     @Test func theBusiestBackendsFit() throws {
         var report = report
         for port in UInt16(1)...1000 {
             let address = SocketAddress(ip: IPAddress(v4: 1), port: port)
-            let name = String(repeating: "x", count: Command.Limit.nameBytes)
+            let name = String(repeating: "x", count: ClusterCommand.Limit.nameBytes)
             report.activeRequests[BackendKey(upstream: name, address: address)] = Int(port)
             report.ejected.append(BackendKey(upstream: name, address: address))
-            report.queues.append(UpstreamQueue(upstream: name, waiting: Int(port), isUpstreamFull: false))
+            report.queues.append(UpstreamQueueStatus(upstream: name, waiting: Int(port), isUpstreamFull: false))
         }
         report.problems = Array(repeating: String(repeating: "x", count: 1000), count: 20)
         let bytes = report.encoded()
@@ -75,13 +75,13 @@ import VirtualIP
 
     @Test func aReportWithEveryListFullFitsItsFrame() throws {
         var report = report
-        var sample = LiveSampleTests.sample(requests: 0, milliseconds: 0)
+        var sample = TrafficSampleTests.sample(requests: 0, milliseconds: 0)
         let name = String(repeating: "x", count: 253) + ":65535"
         for port in UInt16(1)...200 {
             let backend = BackendKey(upstream: name, address: SocketAddress(ip: IPAddress(v4: 1), port: port))
             report.activeRequests[backend] = 1
             report.ejected.append(backend)
-            report.queues.append(UpstreamQueue(upstream: name, waiting: 1, isUpstreamFull: false))
+            report.queues.append(UpstreamQueueStatus(upstream: name, waiting: 1, isUpstreamFull: false))
             sample.upstreams.append(
                 .init(name: name, requests: 1, errors: 0, retries: 0, durations: LatencyHistogram()))
         }

@@ -233,9 +233,9 @@ import Testing
         var sources = Sample.sources()
         #expect(sources.document().upstreams[0].queue == nil)
         sources.configuration?.upstreams[0].limits = LoadLimits(requests: 100, requestsPerBackend: 60)
-        sources.ownReport.queues = [UpstreamQueue(upstream: "app", waiting: 3, isUpstreamFull: false)]
+        sources.ownReport.queues = [UpstreamQueueStatus(upstream: "app", waiting: 3, isUpstreamFull: false)]
         sources.sightings[NodeID(1)]?.report.queues = [
-            UpstreamQueue(upstream: "app", waiting: 12, isUpstreamFull: true)
+            UpstreamQueueStatus(upstream: "app", waiting: 12, isUpstreamFull: true)
         ]
         let queue = sources.document().upstreams[0].queue
         #expect(queue?.waiting == 15)

@@ -16,7 +16,7 @@ import Testing
 
     @Test func groupSeparatorsNeedAClaim() throws {
         let provider = "name: 'a', type: 'jwt', keys: '/keys', groupSeparators: ' ,'"
-        let settings = TokenSettings(keys: .file("/keys"), groupsClaim: "g", groupSeparators: " ,")
+        let settings = JWTSettings(keys: .file("/keys"), groupsClaim: "g", groupSeparators: " ,")
         #expect(try read("{ \(provider), groupsClaim: 'g' }").authProviders.map(\.kind) == [.token(settings)])
         #expect(throws: ConfigurationProblems.self) { try read("{ \(provider) }") }
     }
@@ -44,9 +44,9 @@ import Testing
             { name: 'sso', type: 'forward', upstream: 'a', path: '/verify', copyHeaders: ['X-User'],
               signIn: '/oauth2/start?rd={url}' }
             """, auth: "['sso']")
-        let settings = ForwardSettings(
+        let settings = ForwardAuthSettings(
             upstream: "a", path: "/verify", copyHeaders: ["X-User"],
-            signIn: try RequestText(parsing: "/oauth2/start?rd={url}"))
+            signIn: try Template(parsing: "/oauth2/start?rd={url}"))
         #expect(gateway.authProviders == [AuthProvider(name: "sso", .forward(settings))])
     }
 
@@ -57,7 +57,7 @@ import Testing
               keys: 'https://id.example.org/jwks.json', consumerClaim: 'sub', groupsClaim: 'groups',
               claims: { email_verified: true, scope: ['a', 'b'], level: 3 }, claimHeaders: { 'X-Mail': 'email' } }
             """, auth: "['accounts']")
-        let settings = TokenSettings(
+        let settings = JWTSettings(
             issuer: "https://id.example.org", audiences: ["shop"], keys: .url("https://id.example.org/jwks.json"),
             leeway: .seconds(5),
             conditions: [

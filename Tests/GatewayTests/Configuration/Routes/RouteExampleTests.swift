@@ -11,7 +11,7 @@ import Testing
         #expect(ConfigurationReference.markdown.contains(example))
     }
 
-    private static let fields: [FieldShape] = {
+    private static let fields: [SchemaFieldShape] = {
         guard case .object(let keys) = GatewayConfiguration.schema.shape,
             case .array(.object(let fields), _)? = keys.first(where: { $0.key == "routes" })?.shape
         else { return [] }

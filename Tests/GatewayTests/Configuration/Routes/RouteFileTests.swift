@@ -28,19 +28,19 @@ import Testing
                 == Route(
                     name: "orders", hosts: [.exact("api.example.org")], paths: ["/v1/orders"],
                     action: .upstream("orders"),
-                    policy: RoutePolicy(timeouts: .init(response: .seconds(10))),
+                    policy: RouteUpstreamOverrides(timeouts: .init(response: .seconds(10))),
                     behavior: RouteBehavior(
                         rewrite: RouteRewrite(prefix: "/"),
                         requestHeaders: HeaderEdits(
-                            set: [HeaderLine(name: "X-Env", value: RequestText("prod"))], remove: ["X-Debug"]),
+                            set: [HeaderLine(name: "X-Env", value: Template("prod"))], remove: ["X-Debug"]),
                         securityHeaders: true, cors: CORSPolicy(origins: .these([.exact("https://shop.example.org")])),
                         compression: CompressionPolicy()))
         )
         #expect(
             routes[3].action
                 == .redirect(
-                    RouteRedirect(to: try RequestText(parsing: "https://example.org/new{rest}{query}"), status: 301)))
-        #expect(routes[4].action == .respond(RouteResponse(body: RequestText("User-agent: *\nDisallow: /\n"))))
+                    RouteRedirect(to: try Template(parsing: "https://example.org/new{rest}{query}"), status: 301)))
+        #expect(routes[4].action == .respond(RouteResponse(body: Template("User-agent: *\nDisallow: /\n"))))
         #expect(routes[4].pathType == .exact && routes[4].everyHost)
         #expect(routes[5].behavior.bodyBytes == 64_000_000 && !routes[5].behavior.accessLog)
         #expect(routes[5].paths == ["/admin", "/metrics"] && routes[5].listeners == ["internal"])

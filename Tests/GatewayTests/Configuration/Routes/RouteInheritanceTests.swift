@@ -38,7 +38,7 @@ import Testing
             defaults: "responseHeaders: { set: { c: '3', D: '3', E: '3' }, add: { F: '3' }, remove: ['A', 'G'] }"
         ).behavior.responseHeaders
         #expect(edits.set.map(\.name) == ["A", "C", "E"])
-        #expect(edits.set.map(\.value) == [RequestText("1"), RequestText("2"), RequestText("3")])
+        #expect(edits.set.map(\.value) == [Template("1"), Template("2"), Template("3")])
         #expect(edits.add.map(\.name) == ["F"] && edits.remove == ["b", "D", "G"])
     }
 

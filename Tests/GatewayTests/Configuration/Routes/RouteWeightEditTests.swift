@@ -27,14 +27,14 @@ import Testing
     }
 
     @Test func whatDoesNotExistIsNamedWithWhatDoes() {
-        #expect(throws: RouteWeightEdit.Refusal.unknownRoute("/", known: ["checkout", "/v2"])) {
+        #expect(throws: RouteWeightEdit.EditError.unknownRoute("/", known: ["checkout", "/v2"])) {
             try RouteWeightEdit(route: "/", upstream: "a", weight: 1).applied(to: Self.file())
         }
-        #expect(throws: RouteWeightEdit.Refusal.unknownUpstream("c", route: "/v1", known: ["a", "b"])) {
+        #expect(throws: RouteWeightEdit.EditError.unknownUpstream("c", route: "/v1", known: ["a", "b"])) {
             try RouteWeightEdit(route: "/v1", upstream: "c", weight: 1).applied(to: Self.file())
         }
         let another = "{ host: 'c.org', path: '/v1', split: [{ upstream: 'a' }, { upstream: 'b' }] }"
-        #expect(throws: RouteWeightEdit.Refusal.ambiguousRoute("/v1", known: ["checkout", "c.org/v1"])) {
+        #expect(throws: RouteWeightEdit.EditError.ambiguousRoute("/v1", known: ["checkout", "c.org/v1"])) {
             try RouteWeightEdit(route: "/v1", upstream: "b", weight: 1).applied(to: Self.file("", another))
         }
     }

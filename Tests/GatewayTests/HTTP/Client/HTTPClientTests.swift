@@ -8,21 +8,21 @@ import Testing
 @Suite struct HTTPClientTests {
     private static let name = "api.test"
 
-    private func address(_ backend: TestBackend, _ target: String = "/", isSecure: Bool = false) throws -> WebAddress {
+    private func address(_ backend: TestBackend, _ target: String = "/", isSecure: Bool = false) throws -> HTTPURL {
         let host = isSecure ? Self.name : "127.0.0.1"
-        return try #require(WebAddress("\(isSecure ? "https" : "http")://\(host):\(backend.address.port)\(target)"))
+        return try #require(HTTPURL("\(isSecure ? "https" : "http")://\(host):\(backend.address.port)\(target)"))
     }
 
     private func client(
-        _ secrets: TestSecrets? = nil, time: Nanoseconds = .seconds(20), bodyBytes: Int = 1 << 20
+        _ secrets: TestPKI? = nil, time: Nanoseconds = .seconds(20), bodyBytes: Int = 1 << 20
     ) -> HTTPClient {
         HTTPClient(
             authority: secrets?.authorityFile, limits: HTTPClient.Limits(time: time, bodyBytes: bodyBytes),
             lookUp: { $0 == Self.name ? ([IPAddress("127.0.0.1")!], "") : ([], "no such name") })
     }
 
-    private func failure(_ client: HTTPClient, _ call: HTTPCall) -> HTTPCallFailure? {
-        do throws(HTTPCallFailure) { _ = try client.ask(call) } catch { return error }
+    private func failure(_ client: HTTPClient, _ call: HTTPClientRequest) -> HTTPClientError? {
+        do throws(HTTPClientError) { _ = try client.ask(call) } catch { return error }
         return nil
     }
 
@@ -34,7 +34,7 @@ import Testing
             ("https://[::1]/a", "[::1]", "/a"), ("http://10.0.0.1:443/", "10.0.0.1:443", "/"),
         ]
         for (text, authority, target) in good {
-            let address = WebAddress(text)
+            let address = HTTPURL(text)
             #expect(
                 address?.authority == authority && address?.target == target, "\(text): \(String(describing: address))")
         }
@@ -42,12 +42,12 @@ import Testing
             "", "id.example.org", "ftp://a.test/", "https:///x", "https://user@a.test/", "https://a.test/ b",
             "http://a:0/",
         ] {
-            #expect(WebAddress(text) == nil, "\(text)")
+            #expect(HTTPURL(text) == nil, "\(text)")
         }
     }
 
     @Test func requestsAndAnswersArriveWhole() throws {
-        let secrets = try TestSecrets([Self.name])
+        let secrets = try TestPKI([Self.name])
         let body = (0..<200_000).map { UInt8(truncatingIfNeeded: $0) }
         for isSecure in [false, true] {
             let backend = try TestBackend(secured: isSecure ? try secrets.server() : nil) { wire, backend in
@@ -57,7 +57,7 @@ import Testing
                 try wire.send("HTTP/1.1 302 Found\r\nLocation: /b\r\nContent-Length: \(request.body.count)\r\n\r\n")
                 try wire.send(request.body)
             }
-            let call = HTTPCall(
+            let call = HTTPClientRequest(
                 .post, try address(backend, "/a?b", isSecure: isSecure), fields: [("X-One", "1")], body: body)
             let answer = try client(secrets).ask(call)
             #expect(answer.status == 302 && answer["location"] == "/b" && answer["link"] == nil)
@@ -73,7 +73,7 @@ import Testing
         ("HTTP/1.0 200 OK\r\n\r\nuntil the end", "until the end"), ("HTTP/1.1 204 No Content\r\n\r\n", ""),
     ])
     func bodiesEndAsTheirFramingSays(answer: String, body: String) throws {
-        let secrets = try TestSecrets([Self.name])
+        let secrets = try TestPKI([Self.name])
         for isSecure in [false, true] {
             let backend = try TestBackend(secured: isSecure ? try secrets.server() : nil) { wire, _ in
                 _ = try wire.message()
@@ -81,7 +81,7 @@ import Testing
                 wire.finish()
                 _ = try wire.rest()
             }
-            let got = try client(secrets).ask(HTTPCall(.get, try address(backend, isSecure: isSecure)))
+            let got = try client(secrets).ask(HTTPClientRequest(.get, try address(backend, isSecure: isSecure)))
             #expect(String(decoding: got.body, as: UTF8.self) == body)
         }
     }
@@ -92,17 +92,17 @@ import Testing
             try wire.send("HTTP/1.1 200 OK\r\nContent-Length: 100\r\nReplay-Nonce: n1\r\n\r\n")
             _ = try wire.rest()
         }
-        let answer = try client().ask(HTTPCall(.head, try address(backend)))
+        let answer = try client().ask(HTTPClientRequest(.head, try address(backend)))
         #expect(answer["replay-nonce"] == "n1" && answer.body.isEmpty)
     }
 
     @Test func whatGoesWrongNamesWhoseFaultItIs() throws {
-        func server(_ answer: String) throws -> HTTPCall {
+        func server(_ answer: String) throws -> HTTPClientRequest {
             let backend = try TestBackend { wire, _ in
                 _ = try wire.message()
                 try wire.send(answer)
             }
-            return HTTPCall(.get, try address(backend))
+            return HTTPClientRequest(.get, try address(backend))
         }
         let client = client(bodyBytes: 10)
         #expect(failure(client, try server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nabc")) == .closedEarly)
@@ -111,28 +111,28 @@ import Testing
             failure(client, try server("HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n01234567890"))
                 == .tooLong(limit: 10))
         #expect(failure(client, try server("SMTP\r\n\r\n"))?.party == .server)
-        let stranger = try #require(WebAddress("http://other.test/"))
-        #expect(failure(client, HTTPCall(.get, stranger)) == .unknownHost("other.test", reason: "no such name"))
+        let stranger = try #require(HTTPURL("http://other.test/"))
+        #expect(failure(client, HTTPClientRequest(.get, stranger)) == .unknownHost("other.test", reason: "no such name"))
         let closed = try TestBackend { _, _ in }
         closed.stop()
-        #expect(failure(client, HTTPCall(.get, try address(closed))) == .unreachable("\(closed.address)", ECONNREFUSED))
+        #expect(failure(client, HTTPClientRequest(.get, try address(closed))) == .unreachable("\(closed.address)", ECONNREFUSED))
         let noFile = HTTPClient(authority: "/nowhere/ca.crt")
         let backend = try TestBackend(named: "a")
-        let secured = try #require(WebAddress("https://127.0.0.1:\(backend.address.port)/"))
-        #expect(failure(noFile, HTTPCall(.get, secured))?.party == .here)
+        let secured = try #require(HTTPURL("https://127.0.0.1:\(backend.address.port)/"))
+        #expect(failure(noFile, HTTPClientRequest(.get, secured))?.party == .here)
     }
 
     @Test func aSilentServerIsNotWaitedForLongerThanTheLimit() throws {
         let backend = try TestBackend { wire, _ in _ = try wire.rest() }
-        let call = HTTPCall(.get, try address(backend))
+        let call = HTTPClientRequest(.get, try address(backend))
         #expect(failure(client(time: .milliseconds(50)), call) == .timedOut(after: .milliseconds(50)))
     }
 
     @Test func impostorsAreToldNothing() throws {
-        let secrets = try TestSecrets([Self.name])
-        for impostor in Impostor.allCases where impostor != .silent {
+        let secrets = try TestPKI([Self.name])
+        for impostor in BadTLSBackend.allCases where impostor != .silent {
             let backend = try impostor.backend(secrets, for: Self.name)
-            let failure = failure(client(secrets), HTTPCall(.get, try address(backend, isSecure: true)))
+            let failure = failure(client(secrets), HTTPClientRequest(.get, try address(backend, isSecure: true)))
             guard case .notSecured = failure else {
                 Issue.record("\(impostor): \(String(describing: failure))")
                 continue
@@ -144,9 +144,9 @@ import Testing
     @Test func theNextAddressIsTriedWhereNobodyListens() throws {
         let backend = try TestBackend(named: "second")
         let client = HTTPClient(lookUp: { _ in ([IPAddress("127.0.0.2")!, IPAddress("127.0.0.1")!], "") })
-        let address = try #require(WebAddress("http://api.test:\(backend.address.port)/"))
+        let address = try #require(HTTPURL("http://api.test:\(backend.address.port)/"))
         let answers = try Mailbox<String>(capacity: 1)
-        client.begin(HTTPCall(.get, address)) { result in
+        client.begin(HTTPClientRequest(.get, address)) { result in
             answers.post((try? result.get()).map { String(decoding: $0.body, as: UTF8.self) } ?? "none")
         }
         var waiting = pollfd(fd: answers.descriptor, events: Int16(POLLIN), revents: 0)

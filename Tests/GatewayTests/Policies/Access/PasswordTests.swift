@@ -27,8 +27,8 @@ import Testing
         PasswordCheck(digest: SecretDigest(of: password), password: [], hash: nil, client: IPAddress(client)!)
     }
 
-    private func request(_ number: UInt64) -> PausedRequest {
-        PausedRequest(worker: 0, request: RequestSlot(0), number: number)
+    private func request(_ number: UInt64) -> SuspendedRequest {
+        SuspendedRequest(worker: 0, request: RequestSlot(0), number: number)
     }
 
     @Test func onePasswordIsComparedOnce() {
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func aPasswordIsKnownAgainAfterOneComparison() {
-        let known = KnownPasswords()
+        let known = VerifiedPasswordCache()
         defer { known.deallocate() }
         let digest = SecretDigest(of: "a")
         for round in 0..<6 as Range<UInt64> {

@@ -8,90 +8,90 @@ import VirtualIP
 
 /// The contract of `Engine`, tested against every implementation.
 @Suite struct EngineTests {
-    static let engines = EngineBench.engines
+    static let engines = EngineHarness.engines
 
-    @Test(arguments: engines) func bytesAndTheirEndArriveInOrder(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func bytesAndTheirEndArriveInOrder(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("hello")
         far.finish()
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "hello"))
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .receivedEnd(Slot(0)))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "hello"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .receivedEnd(ConnectionSlot(0)))
     }
 
-    @Test(arguments: engines) func unreadBytesComeAgainAtOnce(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func unreadBytesComeAgainAtOnce(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("one two")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "one two"))
-        bench.unread("two", Slot(0))
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "two"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "one two"))
+        bench.unread("two", ConnectionSlot(0))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "two"))
     }
 
     @Test(arguments: engines) func aDetachedSocketGoesOnInAnotherSlotWithWhatNobodyAskedFor(
-        _ engine: EngineChoice
+        _ engine: EngineKind
     ) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("used and not")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
         _ = try bench.await()
-        bench.unread(" and not", Slot(0))
-        bench.detach(Slot(0))
-        #expect(try bench.await() == .detached(Slot(0)))
-        let socket = bench.takeDetached(Slot(0))
+        bench.unread(" and not", ConnectionSlot(0))
+        bench.detach(ConnectionSlot(0))
+        #expect(try bench.await() == .detached(ConnectionSlot(0)))
+        let socket = bench.takeDetached(ConnectionSlot(0))
         #expect(socket.unread == Array(" and not".utf8))
         far.write("later")
-        try bench.adopt(socket.descriptor, as: Slot(1))
-        bench.receive(Slot(1), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(1), "later"))
-        let next = try bench.adoptPair(as: Slot(0))
+        try bench.adopt(socket.descriptor, as: ConnectionSlot(1))
+        bench.receive(ConnectionSlot(1), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(1), "later"))
+        let next = try bench.adoptPair(as: ConnectionSlot(0))
         next.write("new")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "new"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "new"))
     }
 
-    @Test(arguments: engines) func receiveMoreWaitsForNewBytesAndPutsUnreadOnesInFront(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func receiveMoreWaitsForNewBytesAndPutsUnreadOnesInFront(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("GET /")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
         _ = try bench.await()
-        bench.unread("GET /", Slot(0))
-        bench.receiveMore(Slot(0))
+        bench.unread("GET /", ConnectionSlot(0))
+        bench.receiveMore(ConnectionSlot(0))
         #expect(try bench.poll() == nil)
         far.write(" HTTP")
-        #expect(try bench.await() == .received(Slot(0), "GET / HTTP"))
+        #expect(try bench.await() == .received(ConnectionSlot(0), "GET / HTTP"))
     }
 
-    @Test(arguments: engines) func moreThanOneReceiveHoldsIsReadOnWithoutAnotherEvent(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
-        far.write(String(repeating: "x", count: Scratch.headCapacity + 10))
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
+    @Test(arguments: engines) func moreThanOneReceiveHoldsIsReadOnWithoutAnotherEvent(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
+        far.write(String(repeating: "x", count: ScratchBuffer.headCapacity + 10))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
         _ = try bench.await()
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), String(repeating: "x", count: 10)))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), String(repeating: "x", count: 10)))
     }
 
     /// A connection that always has more input must not monopolise the engine.
-    @Test(arguments: engines) func whoSendsLittleIsHeardBesideALongBody(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let (long, short) = (try bench.adoptPair(as: Slot(0)), try bench.adoptPair(as: Slot(1)))
-        bench.receive(Slot(1), limit: Scratch.headCapacity)
+    @Test(arguments: engines) func whoSendsLittleIsHeardBesideALongBody(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let (long, short) = (try bench.adoptPair(as: ConnectionSlot(0)), try bench.adoptPair(as: ConnectionSlot(1)))
+        bench.receive(ConnectionSlot(1), limit: ScratchBuffer.headCapacity)
         var parts = 0
         var isHeard = false
         while !isHeard, parts < 500 {
             long.fill()
-            bench.receive(Slot(0), limit: 64 << 10)
+            bench.receive(ConnectionSlot(0), limit: 64 << 10)
             if parts == 10 { short.write("short") }
             switch try bench.await() {
-            case .received(Slot(0), _): parts += 1
-            case .received(Slot(1), "short"): isHeard = true
+            case .received(ConnectionSlot(0), _): parts += 1
+            case .received(ConnectionSlot(1), "short"): isHeard = true
             case let other:
                 Issue.record("\(other.debugDescription) after \(parts) parts")
                 return
@@ -100,111 +100,111 @@ import VirtualIP
         #expect(parts < 60)
     }
 
-    @Test(arguments: engines) func sendThatTheKernelDoesNotTakeIsFinishedLater(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func sendThatTheKernelDoesNotTakeIsFinishedLater(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         let block = [UInt8](repeating: 7, count: 200_000)
         var sent = 0
-        while case .done = bench.send(block, Slot(0)) { sent += block.count }
-        #expect(bench.isSending(Slot(0)))
+        while case .done = bench.send(block, ConnectionSlot(0)) { sent += block.count }
+        #expect(bench.isSending(ConnectionSlot(0)))
         let arrived = far.read(sent + block.count) { try? bench.drain() }
         #expect(arrived == sent + block.count)
-        #expect(bench.seen.contains(.sent(Slot(0))))
-        #expect(!bench.isSending(Slot(0)))
+        #expect(bench.seen.contains(.sent(ConnectionSlot(0))))
+        #expect(!bench.isSending(ConnectionSlot(0)))
     }
 
-    @Test(arguments: engines) func spliceMovesItsBytesAndNoMore(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let source = try bench.adoptPair(as: Slot(0))
-        let target = try bench.adoptPair(as: Slot(1))
-        #expect(bench.splice(Slot(0), to: Slot(1), count: 300_000))
+    @Test(arguments: engines) func spliceMovesItsBytesAndNoMore(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let source = try bench.adoptPair(as: ConnectionSlot(0))
+        let target = try bench.adoptPair(as: ConnectionSlot(1))
+        #expect(bench.splice(ConnectionSlot(0), to: ConnectionSlot(1), count: 300_000))
         let writer = try Thread(name: "writer") { source.write(String(repeating: "s", count: 300_000) + "rest") }
         #expect(target.read(300_000) { try? bench.drain() } == 300_000)
-        #expect(bench.seen == [.spliced(Slot(0))])
+        #expect(bench.seen == [.spliced(ConnectionSlot(0))])
         writer.join()
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "rest"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "rest"))
     }
 
     /// Bytes that the engine received ahead come first: either the splice moves them, or the splice is declined.
-    @Test(arguments: engines) func bytesThatNobodyAskedForKeepTheirPlaceBeforeASplice(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let source = try bench.adoptPair(as: Slot(0))
-        let target = try bench.adoptPair(as: Slot(1))
+    @Test(arguments: engines) func bytesThatNobodyAskedForKeepTheirPlaceBeforeASplice(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let source = try bench.adoptPair(as: ConnectionSlot(0))
+        let target = try bench.adoptPair(as: ConnectionSlot(1))
         source.write("head")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "head"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "head"))
         source.write("more")
         for _ in 0..<3 { #expect(try bench.poll() == nil) }
-        if bench.splice(Slot(0), to: Slot(1), count: 4) {
+        if bench.splice(ConnectionSlot(0), to: ConnectionSlot(1), count: 4) {
             #expect(target.read(4) { try? bench.drain() } == 4)
         } else {
-            bench.receive(Slot(0), limit: Scratch.headCapacity)
-            #expect(try bench.await() == .received(Slot(0), "more"))
+            bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+            #expect(try bench.await() == .received(ConnectionSlot(0), "more"))
         }
     }
 
-    @Test(arguments: engines) func spliceTellsThatItsSourceEndedEarly(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let source = try bench.adoptPair(as: Slot(0))
-        let target = try bench.adoptPair(as: Slot(1))
-        #expect(bench.splice(Slot(0), to: Slot(1), count: 1000))
+    @Test(arguments: engines) func spliceTellsThatItsSourceEndedEarly(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let source = try bench.adoptPair(as: ConnectionSlot(0))
+        let target = try bench.adoptPair(as: ConnectionSlot(1))
+        #expect(bench.splice(ConnectionSlot(0), to: ConnectionSlot(1), count: 1000))
         source.write("only this")
         source.finish()
-        #expect(try bench.await() == .receivedEnd(Slot(0)))
+        #expect(try bench.await() == .receivedEnd(ConnectionSlot(0)))
         #expect(target.read(9) {} == 9)
     }
 
-    @Test(arguments: engines) func closeIsTheLastCompletionAndFreesTheSlot(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func closeIsTheLastCompletionAndFreesTheSlot(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("late")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        bench.close(Slot(0), .orderly)
-        #expect(try bench.await() == .closed(Slot(0)))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        bench.close(ConnectionSlot(0), .orderly)
+        #expect(try bench.await() == .closed(ConnectionSlot(0)))
         #expect(try bench.poll() == nil)
-        let next = try bench.adoptPair(as: Slot(0))
+        let next = try bench.adoptPair(as: ConnectionSlot(0))
         next.write("new")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "new"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "new"))
     }
 
-    @Test(arguments: engines) func connectionIsAcceptedConnectedAndReset(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
+    @Test(arguments: engines) func connectionIsAcceptedConnectedAndReset(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = Socket.localAddress(of: listener.raw)!
         try bench.accept(on: ListenerID(0), descriptor: listener.raw)
-        try bench.connect(Slot(0), to: address)
+        try bench.connect(ConnectionSlot(0), to: address)
         let first = [try bench.await(), try bench.await()]
-        #expect(first.contains(.connected(Slot(0))))
+        #expect(first.contains(.connected(ConnectionSlot(0))))
         guard let peer = bench.accepted else {
             Issue.record("nothing was accepted: \(first)")
             return
         }
-        try bench.adopt(peer, as: Slot(1))
-        #expect(bench.isDone(bench.send(Array("hello".utf8), Slot(1))))
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "hello"))
-        bench.close(Slot(1), .reset)
-        #expect(try bench.await() == .closed(Slot(1)))
-        #expect(try bench.await() == .reset(Slot(0)))
-        bench.receive(Slot(0), limit: Scratch.capacity)
-        #expect(try bench.await() == .receivedEnd(Slot(0)) || bench.seen.last == .failed(Slot(0), ECONNRESET))
+        try bench.adopt(peer, as: ConnectionSlot(1))
+        #expect(bench.isDone(bench.send(Array("hello".utf8), ConnectionSlot(1))))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "hello"))
+        bench.close(ConnectionSlot(1), .reset)
+        #expect(try bench.await() == .closed(ConnectionSlot(1)))
+        #expect(try bench.await() == .reset(ConnectionSlot(0)))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.capacity)
+        #expect(try bench.await() == .receivedEnd(ConnectionSlot(0)) || bench.seen.last == .failed(ConnectionSlot(0), ECONNRESET))
     }
 
-    @Test(arguments: engines) func refusedConnectIsReported(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        try bench.connect(Slot(0), to: freeAddress())
-        #expect(try bench.await() == .failed(Slot(0), ECONNREFUSED))
+    @Test(arguments: engines) func refusedConnectIsReported(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        try bench.connect(ConnectionSlot(0), to: freeAddress())
+        #expect(try bench.await() == .failed(ConnectionSlot(0), ECONNREFUSED))
     }
 
-    @Test(arguments: engines) func finishAcceptingTakesWhatWaits(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
+    @Test(arguments: engines) func finishAcceptingTakesWhatWaits(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
         let listener = try Socket.listen(on: SocketAddress("127.0.0.1:0")!)
         let address = Socket.localAddress(of: listener.raw)!
         try bench.accept(on: ListenerID(3), descriptor: listener.raw)
         bench.pauseAccepting(on: ListenerID(3))
-        let waiting = (4..<7).map { Slot(UInt32($0)) }
+        let waiting = (4..<7).map { ConnectionSlot(UInt32($0)) }
         for slot in waiting {
             try bench.connect(slot, to: address)
             #expect(try bench.await() == .connected(slot))
@@ -214,21 +214,21 @@ import VirtualIP
         #expect(try bench.await() == .acceptFinished(ListenerID(3)))
     }
 
-    @Test(arguments: engines) func manyShortMessagesOfTwoConnectionsAreToldApart(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let slots = [Slot(0), Slot(1)]
+    @Test(arguments: engines) func manyShortMessagesOfTwoConnectionsAreToldApart(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let slots = [ConnectionSlot(0), ConnectionSlot(1)]
         let far = try slots.map { try bench.adoptPair(as: $0) }
         // The total exceeds the engine's buffers, and each message differs from its neighbours.
         for number in 0..<1000 {
             let text = "\(number) " + String(repeating: "m", count: number * 7 % 3000)
             far[number % 2].write(text)
-            bench.receive(slots[number % 2], limit: Scratch.headCapacity)
+            bench.receive(slots[number % 2], limit: ScratchBuffer.headCapacity)
             var received = ""
             while received.utf8.count < text.utf8.count, case .received(slots[number % 2], let part) = try bench.await()
             {
                 received += part
                 if received.utf8.count < text.utf8.count {
-                    bench.receive(slots[number % 2], limit: Scratch.headCapacity)
+                    bench.receive(slots[number % 2], limit: ScratchBuffer.headCapacity)
                 }
             }
             guard received == text else {
@@ -238,19 +238,19 @@ import VirtualIP
         }
     }
 
-    @Test(arguments: engines) func burstThatNobodyWantsWaitsAndIsBounded(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func burstThatNobodyWantsWaitsAndIsBounded(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         far.write("first")
-        bench.receive(Slot(0), limit: Scratch.headCapacity)
-        #expect(try bench.await() == .received(Slot(0), "first"))
+        bench.receive(ConnectionSlot(0), limit: ScratchBuffer.headCapacity)
+        #expect(try bench.await() == .received(ConnectionSlot(0), "first"))
         // This is far more than the engine receives ahead without being asked.
         let count = 32 << 20
         let kilobyte = String(repeating: "b", count: 1024)
         let writer = try Thread(name: "writer") { far.write(String(repeating: kilobyte, count: count / 1024)) }
         var total = 0
         while total < count {
-            bench.receive(Slot(0), limit: Scratch.capacity)
+            bench.receive(ConnectionSlot(0), limit: ScratchBuffer.capacity)
             guard case .received(_, let text) = try bench.await() else {
                 Issue.record("\(total) bytes of \(count)")
                 break
@@ -262,28 +262,28 @@ import VirtualIP
         #expect(total == count)
     }
 
-    @Test(arguments: engines) func sendsOfOneTurnKeepTheirOrder(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
+    @Test(arguments: engines) func sendsOfOneTurnKeepTheirOrder(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
         var sent: [UInt8] = []
         // Send parts that are small enough to be batched, until the kernel accepts no more.
         for number in 0..<4096 {
             let part = [UInt8](repeating: UInt8(truncatingIfNeeded: number), count: 3000)
             sent += part
-            guard bench.isDone(bench.send(part, Slot(0))) else { break }
+            guard bench.isDone(bench.send(part, ConnectionSlot(0))) else { break }
         }
-        bench.settle(Slot(0))
-        #expect(bench.isSending(Slot(0)))
+        bench.settle(ConnectionSlot(0))
+        #expect(bench.isSending(ConnectionSlot(0)))
         #expect(far.bytes(sent.count) { try? bench.drain() } == sent)
-        #expect(bench.seen.contains(.sent(Slot(0))))
-        #expect(!bench.isSending(Slot(0)))
+        #expect(bench.seen.contains(.sent(ConnectionSlot(0))))
+        #expect(!bench.isSending(ConnectionSlot(0)))
     }
 
     /// Makes enough sends to be batched, including one that fails and one that would block.
-    @Test(arguments: engines) func eachSendOfATurnHasAnOutcomeOfItsOwn(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let slots = (0..<7).map { Slot($0) }
-        var far: [FarEnd?] = try slots.map { try bench.adoptPair(as: $0) }
+    @Test(arguments: engines) func eachSendOfATurnHasAnOutcomeOfItsOwn(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let slots = (0..<7).map { ConnectionSlot($0) }
+        var far: [SocketPairPeer?] = try slots.map { try bench.adoptPair(as: $0) }
         far[2] = nil
         let block = [UInt8](repeating: 0, count: 1000)
         var waiting = 0
@@ -304,24 +304,24 @@ import VirtualIP
         #expect(!bench.isSending(slots[4]))
     }
 
-    @Test(arguments: engines) func finishComesAfterTheBytesOfItsTurn(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        let far = try bench.adoptPair(as: Slot(0))
-        #expect(bench.isDone(bench.send(Array("last words".utf8), Slot(0))))
-        bench.finishSending(Slot(0))
+    @Test(arguments: engines) func finishComesAfterTheBytesOfItsTurn(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        let far = try bench.adoptPair(as: ConnectionSlot(0))
+        #expect(bench.isDone(bench.send(Array("last words".utf8), ConnectionSlot(0))))
+        bench.finishSending(ConnectionSlot(0))
         #expect(far.rest { try? bench.drain() } == "last words")
     }
 
-    @Test(arguments: engines) func failedSendIsTold(_ engine: EngineChoice) throws {
-        let bench = try EngineBench.make(engine)
-        do { _ = try bench.adoptPair(as: Slot(0)) }
-        let outcome = bench.send(Array("nobody reads this".utf8), Slot(0))
-        bench.settle(Slot(0))
+    @Test(arguments: engines) func failedSendIsTold(_ engine: EngineKind) throws {
+        let bench = try EngineHarness.make(engine)
+        do { _ = try bench.adoptPair(as: ConnectionSlot(0)) }
+        let outcome = bench.send(Array("nobody reads this".utf8), ConnectionSlot(0))
+        bench.settle(ConnectionSlot(0))
         if case .failed(let code) = outcome {
             #expect(code == EPIPE)
         } else {
-            while let seen = try bench.await(), seen != .failed(Slot(0), EPIPE) {}
-            #expect(bench.seen.last == .failed(Slot(0), EPIPE))
+            while let seen = try bench.await(), seen != .failed(ConnectionSlot(0), EPIPE) {}
+            #expect(bench.seen.last == .failed(ConnectionSlot(0), EPIPE))
         }
     }
 }

@@ -8,31 +8,31 @@ import Waiting
 final class TestBackend: Sendable {
     private let acceptor: Acceptor
     private let state = Mutex(State())
-    private let server: TLSServer?
+    private let server: TLSServerContext?
 
     private struct State {
         var connections = 0
         /// The number of TLS connections that resumed a session.
         var resumed = 0
         var subjects: [String] = []
-        var requests: [Wire.Message] = []
+        var requests: [TestSocket.Message] = []
         var mayGo = false
     }
 
     /// Serves each connection with `serve` and closes it when `serve` returns or throws. Uses TLS if `server` is given.
     init(
-        at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
-        _ serve: @escaping @Sendable (Wire, TestBackend) throws -> Void
+        at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil,
+        _ serve: @escaping @Sendable (TestSocket, TestBackend) throws -> Void
     ) throws {
         acceptor = try Acceptor(at: place)
         self.server = server
-        try acceptor.serve { [self] in run(Wire($0), serve) }
+        try acceptor.serve { [self] in run(TestSocket($0), serve) }
     }
 
     /// Responds to each request with the text that `respond` returns.
     convenience init(
-        at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil,
-        answering answer: @escaping @Sendable (Wire.Message) -> String
+        at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil,
+        answering answer: @escaping @Sendable (TestSocket.Message) -> String
     ) throws {
         try self.init(at: place, secured: server) { wire, backend in
             while true {
@@ -45,7 +45,7 @@ final class TestBackend: Sendable {
 
     /// Responds to each request with status 200 and `name` as the body.
     convenience init(
-        named name: String, at place: SocketAddress = freeAddress(), secured server: TLSServer? = nil
+        named name: String, at place: SocketAddress = freeAddress(), secured server: TLSServerContext? = nil
     ) throws {
         try self.init(
             at: place, secured: server,
@@ -54,10 +54,10 @@ final class TestBackend: Sendable {
             })
     }
 
-    private func run(_ wire: Wire, _ serve: (Wire, TestBackend) throws -> Void) {
+    private func run(_ wire: TestSocket, _ serve: (TestSocket, TestBackend) throws -> Void) {
         state.withLock { $0.connections += 1 }
         if let server {
-            guard let end = try? SecureEnd(serving: server), (try? wire.secure(end)) != nil else { return }
+            guard let end = try? TLSTestPeer(serving: server), (try? wire.secure(end)) != nil else { return }
             state.withLock { state in
                 if end.isResumed { state.resumed += 1 }
                 state.subjects.append(end.peerSubject)
@@ -66,10 +66,10 @@ final class TestBackend: Sendable {
         try? serve(wire, self)
     }
 
-    func record(_ request: Wire.Message) { state.withLock { $0.requests.append(request) } }
+    func record(_ request: TestSocket.Message) { state.withLock { $0.requests.append(request) } }
 
     var address: SocketAddress { acceptor.address }
-    var requests: [Wire.Message] { state.withLock { $0.requests } }
+    var requests: [TestSocket.Message] { state.withLock { $0.requests } }
     var connectionCount: Int { state.withLock { $0.connections } }
     var resumedCount: Int { state.withLock { $0.resumed } }
     var subjects: [String] { state.withLock { $0.subjects } }

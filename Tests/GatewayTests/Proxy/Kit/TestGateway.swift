@@ -13,7 +13,7 @@ final class TestGateway {
     private(set) var registry: RuntimeRegistry
     private var generation: UInt64 = 1
     /// The certificates of the TLS listener, or nil if clients use plain HTTP.
-    let secrets: TestSecrets?
+    let secrets: TestPKI?
 
     /// Routes `/` to `backends`.
     convenience init(
@@ -28,7 +28,7 @@ final class TestGateway {
 
     init(
         _ configuration: GatewayConfiguration, options: ProxyOptions = ProxyOptions(limits: TestGateway.limits),
-        secrets: TestSecrets? = TestSecrets.forAll, securities: BackendSecurities = .none,
+        secrets: TestPKI? = TestPKI.forAll, securities: BackendSecurityTable = .none,
         listener name: String = "", at place: SocketAddress = SocketAddress("127.0.0.1:0")!, takesHTTP2: Bool = false,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) throws {
@@ -40,11 +40,11 @@ final class TestGateway {
             isUsable: isUsable)
         pool = try WorkerPool(options, table: table)
         if let secrets {
-            var plan = ListenerSettingsPlan()
+            var plan = ListenerSettingsMap()
             plan.set(try secrets.settings(), port: place.port)
             pool.setSettings(plan)
         } else if takesHTTP2 || !name.isEmpty {
-            var plan = ListenerSettingsPlan()
+            var plan = ListenerSettingsMap()
             plan.set(ListenerSettings(name: name, takesHTTP2: takesHTTP2), port: place.port)
             pool.setSettings(plan)
         }
@@ -74,8 +74,8 @@ final class TestGateway {
     }
 
     func publish(
-        _ configuration: GatewayConfiguration, securities: BackendSecurities = .none,
-        consumers: ConsumerDirectory = .none, cacheNodes: CacheNodes = .none,
+        _ configuration: GatewayConfiguration, securities: BackendSecurityTable = .none,
+        consumers: ConsumerDirectory = .none, cacheNodes: CachePeers = .none,
         isUsable: (BackendKey) -> Bool = { _ in true }
     ) {
         generation += 1
@@ -91,9 +91,9 @@ final class TestGateway {
 
     var publishedGeneration: UInt64 { generation }
 
-    func connect(receiveBuffer: Int32? = nil) throws -> Wire {
-        let wire = try Wire(to: address, receiveBuffer: receiveBuffer)
-        if let secrets { try wire.secure(SecureEnd(try secrets.client())) }
+    func connect(receiveBuffer: Int32? = nil) throws -> TestSocket {
+        let wire = try TestSocket(to: address, receiveBuffer: receiveBuffer)
+        if let secrets { try wire.secure(TLSTestPeer(try secrets.client())) }
         return wire
     }
 
@@ -103,9 +103,9 @@ final class TestGateway {
         return runtime?.counters.pointee.activeRequests.load(ordering: .acquiring) ?? -1
     }
 
-    var measures: UpstreamMeasures { registry.measures(upstream: "main") ?? UpstreamMeasures() }
+    var measures: UpstreamStats { registry.measures(upstream: "main") ?? UpstreamStats() }
 
-    func measures(route label: String) -> RouteMeasures { registry.measures(route: label) ?? RouteMeasures() }
+    func measures(route label: String) -> RouteStats { registry.measures(route: label) ?? RouteStats() }
 
     func avoidance(_ backend: SocketAddress) -> BackendAvoidance? {
         registry.avoidance(BackendKey(upstream: "main", address: backend), at: .now())
@@ -129,12 +129,12 @@ final class TestGateway {
     /// Polls a condition that sends requests whose responses change over time. Throws after twenty seconds.
     func keepAsking(until condition: () throws -> Bool) throws {
         guard try becomesTrue(every: 20, condition) else {
-            throw Wire.Failure.timedOut("the answer does not change")
+            throw TestSocket.TransferError.timedOut("the answer does not change")
         }
     }
 }
 
-extension Wire {
+extension TestSocket {
     static let get = "GET / HTTP/1.1\r\nHost: test\r\n\r\n"
 
     func get(_ path: String = "/", fields: String = "") throws -> Message {

@@ -13,7 +13,7 @@ import Testing
         ("10.1.2.3", 200), ("10.6.6.6", 403), ("10.6.6.7", 200), ("192.0.2.1", 403), ("2001:db8::1", 200), ("::1", 403),
     ])
     func theNarrowestNetworkOfAClientCounts(client: String, status: Int) throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             RouteBehavior(
                 allow: [try network("10.0.0.0", 8), try network("10.6.6.7", 32), try network("2001:db8::", 32)],
                 deny: [try network("10.6.6.0", 24)]))
@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test func withoutAllowedNetworksAllOthersAreServed() throws {
-        let bench = try RouteBench(RouteBehavior(deny: [try network("10.0.0.0", 8)]))
+        let bench = try RouteHarness(RouteBehavior(deny: [try network("10.0.0.0", 8)]))
         #expect(try bench.ask("/", fields: ["X-Forwarded-For: 192.0.2.1"]).status == 200)
         // The client is the last hop before the trusted proxy, not an address that this hop claims.
         #expect(try bench.ask("/", fields: ["X-Forwarded-For: 192.0.2.1, 10.0.0.1"]).status == 403)
@@ -32,14 +32,14 @@ import Testing
     func noSpellingOfAPathEvadesItsRule(target: String) throws {
         let guarded = Route(
             paths: ["/admin"], action: .upstream("main"), behavior: RouteBehavior(allow: [try network("10.0.0.0", 8)]))
-        let bench = try RouteBench([Route(path: "/", upstream: "main"), guarded])
+        let bench = try RouteHarness([Route(path: "/", upstream: "main"), guarded])
         #expect(try bench.ask(target, fields: ["X-Forwarded-For: 192.0.2.1"]).status == 403)
     }
 
     @Test(arguments: ["/admin%2Fusers", "/%2fadmin/users", "/admin;x/users", "/;/admin/users", "/Admin/users"])
     func anotherReadingOfAProtectedPathReachesNoBackend(target: String) throws {
         let guarded = Route(paths: ["/admin"], action: .upstream("main"), behavior: RouteBehavior(auth: [.key]))
-        let bench = try RouteBench([Route(path: "/", upstream: "main"), guarded])
+        let bench = try RouteHarness([Route(path: "/", upstream: "main"), guarded])
         let response = try bench.ask(target)
         #expect(response.status == 400 && response.text.contains("pathReadings") && bench.backend.requests.isEmpty)
         #expect(try bench.ask("/Files/a%2Fb;v=1").status == 200)
@@ -50,7 +50,7 @@ import Testing
 
     @Test func aPreflightReachesNoBackendByNamingASecretHeader() throws {
         let secret = RouteMatch(headers: [.init(name: "X-Secret", test: .equal("sesame"))])
-        let bench = try RouteBench([
+        let bench = try RouteHarness([
             Route(paths: ["/"], match: secret, action: .upstream("main")),
             Route(paths: ["/"], action: .respond(RouteResponse(status: 403))),
         ])
@@ -62,7 +62,7 @@ import Testing
     }
 
     @Test func aRequestWithABodyIsNoPreflight() throws {
-        let bench = try RouteBench(RouteBehavior(cors: CORSPolicy(), auth: [.key]))
+        let bench = try RouteHarness(RouteBehavior(cors: CORSPolicy(), auth: [.key]))
         let fields = ["Origin: https://a.test", "Access-Control-Request-Method: GET"]
         #expect(try bench.ask("/", method: "OPTIONS", fields: fields).status == 204)
         #expect(try bench.ask("/", method: "OPTIONS", fields: fields, body: "a=1").status == 401)
@@ -73,7 +73,7 @@ import Testing
         methods: ["GET", "PUT"], headers: ["X-A"], exposedHeaders: ["X-B"], credentials: true)
 
     @Test func preflightsAreAnswered() throws {
-        let bench = try RouteBench(RouteBehavior(cors: AccessFlowTests.shop))
+        let bench = try RouteHarness(RouteBehavior(cors: AccessFlowTests.shop))
         let fields = ["Origin: https://shop.test", "Access-Control-Request-Method: PUT"]
         let response = try bench.ask("/", method: "OPTIONS", fields: fields)
         #expect(response.status == 204 && response.all("Access-Control-Allow-Origin") == ["https://shop.test"])
@@ -93,7 +93,7 @@ import Testing
         ("https://.shop.test", false), ("null", false),
     ])
     func onlyPagesOfAllowedOriginsMayAsk(origin: String, isAllowed: Bool) throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             RouteBehavior(cors: AccessFlowTests.shop),
             answering: "Access-Control-Allow-Origin: *\r\nContent-Length: 0\r\n\r\n")
         let response = try bench.ask("/", fields: ["Origin: \(origin)"])
@@ -105,7 +105,7 @@ import Testing
     }
 
     @Test func anyOriginNeedsNoNames() throws {
-        let bench = try RouteBench(RouteBehavior(cors: CORSPolicy()))
+        let bench = try RouteHarness(RouteBehavior(cors: CORSPolicy()))
         let response = try bench.ask("/", fields: ["Origin: https://a.test"])
         #expect(response["Access-Control-Allow-Origin"] == "*" && response["Vary"] == nil)
         let fields = [
@@ -120,7 +120,7 @@ import Testing
     @Test func errorsOfTheGatewayHaveTheFieldsToo() throws {
         let refusing = RouteBehavior(
             securityHeaders: true, allow: [try network("10.0.0.0", 8)], cors: AccessFlowTests.shop, bodyBytes: 1)
-        let bench = try RouteBench(refusing)
+        let bench = try RouteHarness(refusing)
         let origin = "Origin: https://shop.test"
         let refused = try bench.ask("/", fields: [origin])
         #expect(refused.status == 403 && refused["Access-Control-Allow-Origin"] == "https://shop.test")

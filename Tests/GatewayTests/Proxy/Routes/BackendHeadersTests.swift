@@ -85,7 +85,7 @@ import Testing
         var configuration = TestGateway.configuration([backend.address], clients: clients)
         configuration.tracing = TracingPolicy(addsVia: generator.pick([true, false]))
         configuration.authProviders = [("one", "X-Tenant"), ("two", "X-Mail")].map { name, header in
-            let settings = TokenSettings(
+            let settings = JWTSettings(
                 keys: .text(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: header, claim: "tenant")])
             return AuthProvider(name: name, .token(settings))
         }

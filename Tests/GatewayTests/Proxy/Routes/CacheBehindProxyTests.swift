@@ -5,12 +5,12 @@ import Testing
 /// Caching behind a trusted proxy, whose headers tell the backend which URL the client requested and sometimes who the
 /// client is.
 @Suite struct CacheBehindProxyTests {
-    private static func bench() throws -> RouteBench {
-        try RouteBench(
+    private static func bench() throws -> RouteHarness {
+        try RouteHarness(
             RouteBehavior(cache: CachePolicy()), answering: "Cache-Control: max-age=60\r\nContent-Length: 2\r\n\r\nok")
     }
 
-    private func isHit(_ response: Wire.Message) -> Bool { response["Cache-Status"]?.contains("hit") == true }
+    private func isHit(_ response: TestSocket.Message) -> Bool { response["Cache-Status"]?.contains("hit") == true }
 
     @Test(arguments: [
         ("X-Forwarded-User", false), ("Remote-User", false), ("X-Consumer-Name", false), ("X-Forwarded-Unknown", false),

@@ -3,7 +3,7 @@ import Posix
 import Testing
 
 extension CacheFlowTests {
-    @Test(arguments: EngineBench.engines) func longPagesArriveWholeFromMemory(engine: EngineChoice) throws {
+    @Test(arguments: EngineHarness.engines) func longPagesArriveWholeFromMemory(engine: EngineKind) throws {
         let body = [UInt8].counting(by: 3, count: 900_000)
         let backend = try TestBackend { wire, backend in
             backend.record(try wire.message())
@@ -13,7 +13,7 @@ extension CacheFlowTests {
         let gateway = try Self.gateway(backend)
         #expect(try gateway.connect().get().body.isSame(as: body))
         let clients = try (0..<4).map { _ in try gateway.connect(receiveBuffer: 4096) }
-        for client in clients { try client.send(Wire.get + Wire.get) }
+        for client in clients { try client.send(TestSocket.get + TestSocket.get) }
         for client in clients + clients {
             let response = try client.message()
             #expect(response.body.isSame(as: body) && response["Content-Length"] == "900000")
@@ -29,9 +29,9 @@ extension CacheFlowTests {
         })
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = CachePolicy()
-        let client = try FrameWire(try TestGateway(configuration, takesHTTP2: true))
+        let client = try HTTP2TestPeer(try TestGateway(configuration, takesHTTP2: true))
         for stream in [UInt32(1), 3, 5] {
-            try client.request(stream, FrameWire.get())
+            try client.request(stream, HTTP2TestPeer.get())
             #expect(try client.response(stream).text == body)
         }
         #expect(backend.requests.count == 1)
@@ -60,7 +60,7 @@ extension CacheFlowTests {
         for framing in [
             "Content-Length: 10\r\n\r\n0123456789", "Transfer-Encoding: chunked\r\n\r\na\r\n0123456789\r\n0\r\n\r\n",
         ] {
-            let bench = try RouteBench(
+            let bench = try RouteHarness(
                 RouteBehavior(cache: CachePolicy(objectBytes: 9)), answering: "Cache-Control: max-age=60\r\n\(framing)")
             for _ in 0..<2 { #expect(try bench.ask("/").text == "0123456789") }
             #expect(bench.backend.requests.count == 2)
@@ -69,7 +69,7 @@ extension CacheFlowTests {
 
     /// The responses add up to ten times the cache's capacity.
     @Test func memoryHasAnEnd() throws {
-        let store = AnswerStore(limit: 200_000)
+        let store = ResponseCache(limit: 200_000)
         let backend = try TestBackend(answering: { _ in
             "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 2000\r\n\r\n\(String(repeating: "a", count: 2000))"
         })
@@ -96,7 +96,7 @@ extension CacheFlowTests {
             "HTTP/1.1 200 OK\r\nCache-Control: max-age=60\r\nContent-Length: 2000\r\n\r\n\(String(repeating: "a", count: 2000))"
         })
         for (limit, requests) in [(3900, 2), (100_000, 3)] {
-            let gateway = try Self.gateway(backend, cache: AnswerStore(limit: limit))
+            let gateway = try Self.gateway(backend, cache: ResponseCache(limit: limit))
             let client = try gateway.connect()
             for _ in 0..<2 { #expect(try client.get().body.count == 2000) }
             #expect(backend.requests.count == requests)

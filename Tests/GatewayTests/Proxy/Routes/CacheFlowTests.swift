@@ -6,7 +6,7 @@ import Testing
 /// Response caching on a route, tested through a real worker.
 @Suite struct CacheFlowTests {
     /// A thread-safe counter with which a backend numbers its requests.
-    final class Numbers: Sendable {
+    final class RequestCounter: Sendable {
         private let count = Mutex(0)
 
         func next() -> Int {
@@ -20,8 +20,8 @@ import Testing
     static func bench(
         _ fields: String = "Cache-Control: max-age=60\r\n", _ policy: CachePolicy = CachePolicy(),
         compression: CompressionPolicy? = nil, body: String = "page"
-    ) throws -> RouteBench {
-        try RouteBench(
+    ) throws -> RouteHarness {
+        try RouteHarness(
             RouteBehavior(compression: compression, cache: policy),
             answering: "\(fields)Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
     }
@@ -37,7 +37,7 @@ import Testing
 
     static func gateway(
         _ backend: TestBackend, _ policy: CachePolicy = CachePolicy(), workers: Int = 1,
-        cache: AnswerStore = AnswerStore()
+        cache: ResponseCache = ResponseCache()
     ) throws -> TestGateway {
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = policy
@@ -66,7 +66,7 @@ import Testing
     }
 
     @Test func noRedirectLeadsToTheBackendsAddress() throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             path: "/shop", RouteBehavior(rewrite: RouteRewrite(prefix: "/"), cache: CachePolicy()), status: 301,
             answering: "Cache-Control: max-age=60\r\nLocation: http://127.0.0.1:8080/a/\r\nContent-Length: 0\r\n\r\n")
         for _ in 0..<2 { #expect(try bench.ask("/shop/a")["Location"] == "/shop/a/") }
@@ -108,7 +108,7 @@ import Testing
     // Stale responses.
 
     @Test func aStalePageIsConfirmedByTheBackend() throws {
-        let numbers = Numbers()
+        let numbers = RequestCounter()
         let backend = try TestBackend(answering: { request in
             let fields = "ETag: \"a\"\r\nX-Number: \(numbers.next())\r\n"
             return request["If-None-Match"] == "\"a\""
@@ -146,7 +146,7 @@ import Testing
     }
 
     @Test func aStalePageStandsInForAFailure() throws {
-        let numbers = Numbers()
+        let numbers = RequestCounter()
         let backend = try TestBackend(answering: { _ in
             numbers.next() == 1
                 ? "HTTP/1.1 200 OK\r\nCache-Control: max-age=1, stale-if-error=600\r\nContent-Length: 4\r\n\r\npage"
@@ -166,7 +166,7 @@ import Testing
     }
 
     @Test func aPageThatIsGoneDoesNotComeBack() throws {
-        let numbers = Numbers()
+        let numbers = RequestCounter()
         let backend = try TestBackend(answering: { _ in
             numbers.next() == 1
                 ? "HTTP/1.1 200 OK\r\nCache-Control: max-age=1, stale-if-error=600\r\nContent-Length: 4\r\n\r\npage"
@@ -190,7 +190,7 @@ import Testing
         }
         let gateway = try Self.gateway(backend, workers: 2)
         let clients = try (0..<100).map { _ in try gateway.connect() }
-        for client in clients { try client.send(Wire.get) }
+        for client in clients { try client.send(TestSocket.get) }
         #expect(gateway.wait { gateway.pool.statistics.requests == 100 && backend.requests.count == 1 })
         backend.go()
         for client in clients { #expect(try client.message().text == "page") }
@@ -208,7 +208,7 @@ import Testing
         }
         let gateway = try Self.gateway(backend)
         let clients = try (0..<20).map { _ in try gateway.connect() }
-        for client in clients { try client.send(Wire.get) }
+        for client in clients { try client.send(TestSocket.get) }
         #expect(gateway.wait { gateway.pool.statistics.requests == 20 && backend.requests.count == 1 })
         backend.go()
         for client in clients { #expect(try client.message().text == "page") }
@@ -224,11 +224,11 @@ import Testing
             }
         }
         let gateway = try Self.gateway(backend)
-        var first: Wire? = try gateway.connect()
-        try first?.send(Wire.get)
+        var first: TestSocket? = try gateway.connect()
+        try first?.send(TestSocket.get)
         #expect(gateway.wait { backend.requests.count == 1 })
         let others = try (0..<10).map { _ in try gateway.connect() }
-        for client in others { try client.send(Wire.get) }
+        for client in others { try client.send(TestSocket.get) }
         #expect(gateway.wait { gateway.pool.statistics.requests == 11 })
         first?.resetOnClose()
         first = nil

@@ -18,7 +18,7 @@ import Testing
         let backend = try Self.greeter()
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior = RouteBehavior(auth: [.key, .provider("id")], cache: CachePolicy())
-        let settings = TokenSettings(keys: .text(TestIssuer().keys), algorithms: [.hs256])
+        let settings = JWTSettings(keys: .text(TestIssuer().keys), algorithms: [.hs256])
         configuration.authProviders = [AuthProvider(name: "id", .token(settings))]
         let gateway = try TestGateway(configuration)
         let (one, two) = (ConsumerSecret.random(), ConsumerSecret.random())
@@ -39,19 +39,19 @@ import Testing
     }
 
     @Test func whoShowsACertificateHasPagesOfTheirOwn() throws {
-        let (secrets, backend) = try (TestSecrets(), Self.greeter())
+        let (secrets, backend) = try (TestPKI(), Self.greeter())
         try secrets.issue("client", for: [])
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = CachePolicy()
         let gateway = try TestGateway(configuration, secrets: nil)
-        var plan = ListenerSettingsPlan()
+        var plan = ListenerSettingsMap()
         let authority = secrets.authorityFile
         plan.set(try secrets.settings { $0.clientCertificates = .init(authority: authority, mode: .optional) }, port: 0)
         gateway.pool.setSettings(plan)
         let (_, address) = try gateway.pool.addListener(SocketAddress("127.0.0.1:0")!)
         for certificate in ["client", nil, "client", nil] {
-            let client = try Wire(to: address)
-            try client.secure(SecureEnd(secrets.client(certificate: certificate)))
+            let client = try TestSocket(to: address)
+            try client.secure(TLSTestPeer(secrets.client(certificate: certificate)))
             #expect(try client.get().text == (certificate == nil ? "-" : "CN=test node 1"))
         }
         #expect(backend.requests.count == 3)
@@ -61,10 +61,10 @@ import Testing
         let backend = try Self.greeter()
         var configuration = TestGateway.configuration([backend.address])
         configuration.routes[0].behavior.cache = CachePolicy()
-        let client = try FrameWire(try TestGateway(configuration, takesHTTP2: true))
+        let client = try HTTP2TestPeer(try TestGateway(configuration, takesHTTP2: true))
         for (place, user) in ["a", "-", "b", "-", "a"].enumerated() {
             let stream = UInt32(2 * place + 1)
-            try client.request(stream, FrameWire.get("/", user == "-" ? [] : [("cookie", user)]))
+            try client.request(stream, HTTP2TestPeer.get("/", user == "-" ? [] : [("cookie", user)]))
             #expect(try client.response(stream).text == user)
         }
         #expect(backend.requests.count == 4)
@@ -74,7 +74,7 @@ import Testing
         func pages(_ cache: CachePolicy?) throws -> [String] {
             let names = ["stable", "beta"]
             let split = RouteAction.split(names.map { WeightedUpstream(upstream: $0, weight: 1) })
-            let bench = try RouteBench(
+            let bench = try RouteHarness(
                 [Route(paths: ["/"], action: split, behavior: RouteBehavior(cache: cache))],
                 others: names.map { ($0, try TestBackend(named: $0)) })
             return try (0..<40).map { try bench.ask("/", fields: ["X-Forwarded-For: 10.0.0.\($0)"]).text }
@@ -144,7 +144,7 @@ import Testing
             requestHeaders: HeaderEdits(set: [.line("X-Client", "{client}")]),
             cache: CachePolicy(key: CachePolicy.Key(headers: isInKey ? [name] : [])))
         let vary = isInKey ? "" : "Vary: Origin, \(name)\r\n"
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             behavior, answering: "Cache-Control: max-age=60\r\n\(vary)Content-Length: 2\r\n\r\nok")
         let clients = ["192.0.2.1", "192.0.2.2"]
         for client in clients { _ = try bench.ask("/", fields: ["X-Forwarded-For: \(client)"]) }
@@ -163,8 +163,8 @@ import Testing
         configuration.upstreams.append(
             Upstream(name: "judge", backends: [Backend(address: judge.address)], health: nil))
         configuration.routes[0].behavior = RouteBehavior(auth: [.provider("sso")], cache: CachePolicy())
-        let settings = ForwardSettings(
-            upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: RequestText("/start"))
+        let settings = ForwardAuthSettings(
+            upstream: "judge", path: "/", copyHeaders: ["X-User"], signIn: Template("/start"))
         configuration.authProviders = [AuthProvider(name: "sso", .forward(settings))]
         let gateway = try TestGateway(configuration)
         let client = try gateway.connect()

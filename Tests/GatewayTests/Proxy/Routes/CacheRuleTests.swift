@@ -112,7 +112,7 @@ import Testing
     ]
 
     @Test(arguments: cases) func asTheTextSays(one: Case) throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             RouteBehavior(cache: CachePolicy()), status: one.status,
             answering: "\(one.answer)\r\nContent-Length: 2\r\n\r\nok")
         #expect(try bench.ask("/", method: one.method, fields: one.first).text == "ok")
@@ -123,7 +123,7 @@ import Testing
 
     @Test func answersThatSayNothingHaveTheTimeOfTheRoute() throws {
         for (status, isKept) in [(200, true), (404, true), (302, false), (500, false)] {
-            let bench = try RouteBench(
+            let bench = try RouteHarness(
                 RouteBehavior(cache: CachePolicy(lifetime: .seconds(60))), status: status,
                 answering: "Content-Length: 2\r\n\r\nok")
             for _ in 0..<2 { _ = try bench.ask("/") }

@@ -10,8 +10,8 @@ import Testing
     private static func bench(
         _ fields: String = "Content-Type: text/html; charset=utf-8\r\n", status: Int = 200,
         by policy: CompressionPolicy = CompressionPolicy()
-    ) throws -> RouteBench {
-        try RouteBench(
+    ) throws -> RouteHarness {
+        try RouteHarness(
             RouteBehavior(compression: policy), status: status,
             answering: "\(fields)Content-Length: \(page.utf8.count)\r\n\r\n\(page)")
     }
@@ -61,7 +61,7 @@ import Testing
         let short = String(repeating: "a", count: 1023)
         let chunked = "Transfer-Encoding: chunked\r\n\r\n3ff\r\n\(short)\r\n0\r\n\r\n"
         for body in ["Content-Length: 1023\r\n\r\n\(short)", chunked] {
-            let bench = try RouteBench(
+            let bench = try RouteHarness(
                 RouteBehavior(compression: CompressionPolicy()), answering: "Content-Type: text/plain\r\n\(body)")
             let response = try bench.ask("/", fields: [Self.all])
             #expect(response.text == short && response["Vary"] == nil)
@@ -88,7 +88,7 @@ import Testing
 
     /// A 304 may refer to a response that the gateway compressed.
     @Test func notModifiedAnswersNameTheSameValidator() throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             RouteBehavior(compression: CompressionPolicy()), status: 304, answering: "ETag: \"a\"\r\n\r\n")
         let response = try bench.ask("/", fields: ["Accept-Encoding: gzip", "If-None-Match: W/\"a\""])
         #expect(response["ETag"] == "W/\"a\"" && response["Vary"] == "Accept-Encoding")
@@ -117,8 +117,8 @@ import Testing
         }
     }()
 
-    @Test(arguments: ContentCoding.allCases, EngineBench.engines)
-    func longBodiesArriveWhole(coding: ContentCoding, engine: EngineChoice) throws {
+    @Test(arguments: ContentCoding.allCases, EngineHarness.engines)
+    func longBodiesArriveWhole(coding: ContentCoding, engine: EngineKind) throws {
         for framing in Framing.allCases {
             let backend = try TestBackend { wire, _ in
                 _ = try wire.message()
@@ -170,9 +170,9 @@ import Testing
                 try wire.send(Self.long)
             }
         }
-        let client = try FrameWire(try TestGateway(Self.configuration(backend), takesHTTP2: true))
+        let client = try HTTP2TestPeer(try TestGateway(Self.configuration(backend), takesHTTP2: true))
         for stream in [UInt32(1), 3] {
-            try client.request(stream, FrameWire.get("/", [("accept-encoding", coding.rawValue)]))
+            try client.request(stream, HTTP2TestPeer.get("/", [("accept-encoding", coding.rawValue)]))
             let response = try client.response(stream)
             #expect(response["content-encoding"] == coding.rawValue && response["content-length"] == nil)
             #expect(DecodedBody.of(response.body, coding.rawValue)?.isSame(as: Self.long) == true)

@@ -110,7 +110,7 @@ import Testing
             let text = published.withLock { $0 }
             return "HTTP/1.1 200 OK\r\nContent-Length: \(text.utf8.count)\r\n\r\n\(text)"
         })
-        let settings = TokenSettings(keys: .url("http://\(issuer.address)/"), algorithms: [.hs256])
+        let settings = JWTSettings(keys: .url("http://\(issuer.address)/"), algorithms: [.hs256])
         let (gateway, backend) = try gateway(
             RouteBehavior(auth: [.basic, .provider("accounts")]),
             providers: [AuthProvider(name: "accounts", .token(settings))])

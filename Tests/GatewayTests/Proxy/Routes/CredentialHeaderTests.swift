@@ -10,7 +10,7 @@ import Testing
         -> TestGateway
     {
         var configuration = TestGateway.configuration([backend.address])
-        let token = TokenSettings(keys: .text(issuer.keys), algorithms: [.hs256])
+        let token = JWTSettings(keys: .text(issuer.keys), algorithms: [.hs256])
         configuration.authProviders = [AuthProvider(name: "id", .token(token))]
         configuration.rateLimits = limits
         configuration.routes[0].behavior = behavior

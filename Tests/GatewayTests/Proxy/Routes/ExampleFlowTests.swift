@@ -27,8 +27,8 @@ import Testing
     /// The test backends, keyed by their address in the example.
     private let backends: [String: TestBackend]
     private let gateway: TestGateway
-    private let web: Wire
-    private let inner: Wire
+    private let web: TestSocket
+    private let inner: TestSocket
 
     init() throws {
         var text = try ExampleFlowTests.text()
@@ -44,13 +44,13 @@ import Testing
         }
         self.backends = backends
         gateway = try TestGateway(try GatewayConfiguration.read(Array(text.utf8), file: "example.json5"), secrets: nil)
-        var plan = ListenerSettingsPlan()
+        var plan = ListenerSettingsMap()
         plan.set(ListenerSettings(name: "web"), port: 0)
         let own = SocketAddress("127.0.0.2:0")!
         plan.set(ListenerSettings(name: "internal"), at: own)
         gateway.pool.setSettings(plan)
         web = try gateway.connect()
-        inner = try Wire(to: try gateway.pool.addListener(own).1)
+        inner = try TestSocket(to: try gateway.pool.addListener(own).1)
     }
 
     /// The result of one request, without the fields that differ on every run.
@@ -61,7 +61,7 @@ import Testing
     }
 
     private func ask(
-        _ line: String, _ host: String, _ fields: [String] = [], client: String = "192.0.2.1", at wire: Wire? = nil
+        _ line: String, _ host: String, _ fields: [String] = [], client: String = "192.0.2.1", at wire: TestSocket? = nil
     ) throws -> Outcome {
         let before = backends.mapValues(\.requests.count)
         let all = ["Host: \(host)", "X-Forwarded-For: \(client)"] + fields
@@ -79,7 +79,7 @@ import Testing
         return outcome
     }
 
-    private func told(_ message: Wire.Message) -> [String] {
+    private func told(_ message: TestSocket.Message) -> [String] {
         message.fields.filter { line in
             !["Date: ", "X-Request-Id: ", "Content-Length: "].contains { line.hasPrefix($0) }
         }

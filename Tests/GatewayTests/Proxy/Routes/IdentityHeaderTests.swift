@@ -15,9 +15,9 @@ import Testing
         var configuration = TestGateway.configuration([backend.address], clients: proxies)
         configuration.upstreams.append(
             Upstream(name: "sso", backends: [Backend(address: authServer.address)], health: nil))
-        let token = TokenSettings(
+        let token = JWTSettings(
             keys: .text(TestIssuer().keys), algorithms: [.hs256], headers: [.init(name: "X-Mail", claim: "mail")])
-        let forward = ForwardSettings(
+        let forward = ForwardAuthSettings(
             upstream: "sso", copyHeaders: ["Remote-Groups", "X-Forwarded-User", "Authorization"])
         configuration.authProviders = [
             AuthProvider(name: "id", .token(token)), AuthProvider(name: "sso", .forward(forward)),
@@ -33,7 +33,7 @@ import Testing
         gateway = try TestGateway(configuration)
     }
 
-    private func post(_ path: String, _ lines: String) throws -> Wire.Message {
+    private func post(_ path: String, _ lines: String) throws -> TestSocket.Message {
         let client = try gateway.connect()
         let token = TestIssuer().token("\"sub\": \"anna\"")
         try client.send(

@@ -105,7 +105,7 @@ import Waiting
         configuration.rateLimits = [RateLimit(name: "few", rate: nil, concurrent: 2)]
         let gateway = try TestGateway(configuration)
         let clients = try (0..<2).map { _ in try gateway.connect() }
-        for client in clients { try client.send(Wire.get) }
+        for client in clients { try client.send(TestSocket.get) }
         #expect(gateway.wait { backend.requests.count == 2 })
         let other = try gateway.connect()
         let refused = try other.get()
@@ -119,10 +119,10 @@ import Waiting
     // Counters that another node owns.
 
     /// A stand-in for the node that owns the counters.
-    private final class Owner {
+    private final class FakeLimitOwner {
         let events: Mailbox<RateLimiter.Event>
         let limiter: RateLimiter
-        private var agent: LimitAgent
+        private var agent: RateLimitCoordinator
         /// The clock is frozen between a quota request and its response, because otherwise the coordinator would time
         /// out when the test stalls.
         private var now = Instant.now()
@@ -130,15 +130,15 @@ import Waiting
         init() throws {
             events = try Mailbox(capacity: 64)
             limiter = RateLimiter(events: events)
-            agent = LimitAgent(limiter)
-            let sight = LimitAgent.Sight(
+            agent = RateLimitCoordinator(limiter)
+            let sight = RateLimitCoordinator.ClusterSnapshot(
                 role: .borrower(of: NodeID(2)), voters: 3, connected: [NodeID(2)], openedConnections: 1)
             agent.follow(sight, at: .now())
         }
 
         /// Waits for the gateway's next quota request to the owner.
-        func question() throws -> LimitQuestion {
-            let question = eventually(every: 1) { () -> LimitQuestion? in
+        func question() throws -> QuotaRequest {
+            let question = eventually(every: 1) { () -> QuotaRequest? in
                 now = Instant.now()
                 for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
                 for case .send(.questions(let questions), _) in agent.turn(at: now) {
@@ -149,14 +149,14 @@ import Waiting
             return try #require(question, "nobody asks")
         }
 
-        func answer(_ answer: LimitAnswer, _ pool: WorkerPool) {
+        func answer(_ answer: QuotaResponse, _ pool: WorkerPool) {
             agent.received(.answers([answer]), from: NodeID(2), at: now)
             for case .decided(let request, let decision) in agent.turn(at: now) { pool.proceed(request, decision) }
         }
     }
 
     @Test func requestsWaitForTheOwnerOfTheCounts() throws {
-        let owner = try Owner()
+        let owner = try FakeLimitOwner()
         let options = ProxyOptions(limits: TestGateway.limits, limiter: owner.limiter)
         let (gateway, backend) = try bench([Self.hourly], [route("/", ["hourly"])], options: options)
         let client = try gateway.connect()
@@ -166,36 +166,36 @@ import Waiting
         )
         let first = try owner.question()
         #expect(backend.requests.isEmpty && first.waiting == 1)
-        owner.answer(LimitAnswer(key: first.key, lent: 1, refused: .zero), gateway.pool)
+        owner.answer(QuotaResponse(key: first.key, lent: 1, refused: .zero), gateway.pool)
         #expect(try client.message().text == "one")
         let seen = try #require(backend.requests.last)
         #expect(seen.startLine == "POST /b%41 HTTP/1.1" && seen["X-A"] == "1" && seen.text == body)
 
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         let second = try owner.question()
-        owner.answer(LimitAnswer(key: second.key, lent: 0, refused: .seconds(30)), gateway.pool)
+        owner.answer(QuotaResponse(key: second.key, lent: 0, refused: .seconds(30)), gateway.pool)
         let refused = try client.message()
         #expect(refused.status == 429 && refused["Retry-After"] == "30")
         #expect(try client.get().status == 429, "nobody is asked while there can be nothing")
     }
 
     @Test func whoLeavesWhileItWaitsIsForgotten() throws {
-        let owner = try Owner()
+        let owner = try FakeLimitOwner()
         let options = ProxyOptions(limits: TestGateway.limits, limiter: owner.limiter)
         let (gateway, backend) = try bench([Self.hourly], [route("/", ["hourly"])], options: options)
-        let question: LimitQuestion
+        let question: QuotaRequest
         do {
             let impatient = try gateway.connect()
-            try impatient.send(Wire.get)
+            try impatient.send(TestSocket.get)
             question = try owner.question()
             impatient.resetOnClose()
         }
         #expect(gateway.wait { gateway.pool.statistics.activeRequests == 0 })
-        owner.answer(LimitAnswer(key: question.key, lent: 1, refused: .zero), gateway.pool)
+        owner.answer(QuotaResponse(key: question.key, lent: 1, refused: .zero), gateway.pool)
         let client = try gateway.connect()
-        try client.send(Wire.get)
+        try client.send(TestSocket.get)
         let next = try owner.question()
-        owner.answer(LimitAnswer(key: next.key, lent: 1, refused: .zero), gateway.pool)
+        owner.answer(QuotaResponse(key: next.key, lent: 1, refused: .zero), gateway.pool)
         #expect(try client.message().text == "one" && backend.requests.count == 1)
     }
 }

@@ -12,7 +12,7 @@ import Testing
         ("/api", "/", "/%61pi/a%2Fb%20c", "/a%2Fb%20c"), ("/api", "/", "/x/../api/.//y", "/y"),
     ])
     func thePrefixIsReplacedInWholeSegments(path: String, prefix: String, target: String, sent: String) throws {
-        let bench = try RouteBench(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: prefix)))
+        let bench = try RouteHarness(path: path, RouteBehavior(rewrite: RouteRewrite(prefix: prefix)))
         #expect(try bench.ask(target).status == 200)
         #expect(bench.seen?.startLine == "GET \(sent) HTTP/1.1")
         #expect(bench.seen?["X-Forwarded-Prefix"] == (path == "/" ? nil : path))
@@ -25,7 +25,7 @@ import Testing
         "/v1/%2e%2e;a=b/admin", "/v1/..\\admin",
     ])
     func noPathClimbsOutOfItsPrefix(target: String) throws {
-        let bench = try RouteBench(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
         #expect(try bench.ask(target).status == 400)
         #expect(bench.backend.requests.isEmpty)
     }
@@ -33,7 +33,7 @@ import Testing
     /// Covers backends that percent-decode, strip segment parameters, or treat a backslash as a slash, in any
     /// combination.
     @Test func noMixtureClimbsOutEither() throws {
-        let bench = try RouteBench(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
         let pieces = [
             "/", "/", "//", ".", "..", "%2e", "%2E%2e", "%2F", "%5c", ";", ";a=b", "a", "admin", "v1", "%61", "?",
         ]
@@ -77,13 +77,13 @@ import Testing
 
     @Test(arguments: ["/v1/../admin", "/v1/%2E%2e/admin", "/v1//../../admin"])
     func aPathThatLeavesItsPrefixIsOfAnotherRoute(target: String) throws {
-        let bench = try RouteBench(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
+        let bench = try RouteHarness(path: "/v1", RouteBehavior(rewrite: RouteRewrite(prefix: "/public")))
         #expect(try bench.ask(target).status == 404)
         #expect(bench.backend.requests.isEmpty)
     }
 
     @Test func theHostIsReplacedAndTold() throws {
-        let bench = try RouteBench(RouteBehavior(rewrite: RouteRewrite(host: "inner.test:81")))
+        let bench = try RouteHarness(RouteBehavior(rewrite: RouteRewrite(host: "inner.test:81")))
         _ = try bench.ask("/a", host: "shop.test:8080")
         #expect(bench.seen?.all("Host") == ["inner.test:81"])
         #expect(bench.seen?["X-Forwarded-Host"] == "shop.test:8080")
@@ -94,20 +94,20 @@ import Testing
         ("/login", "/app/login"), ("/", "/app/"), ("/app/login", "/app/login"), ("/application", "/app/application"),
         ("http://inner.test/login?to=/", "/app/login?to=/"), ("http://inner.test", "/app"),
         // A client that connected without TLS is redirected to HTTPS.
-        ("https://inner.test/login", "\(TestSecrets.areForAll ? "" : "https://shop.test")/app/login"),
+        ("https://inner.test/login", "\(TestPKI.areForAll ? "" : "https://shop.test")/app/login"),
         ("http://127.0.0.1:99/x", "/app/x"),
         ("https://else.test/login", "https://else.test/login"), ("//else.test/x", "//else.test/x"), ("next", "next"),
         ("http://inner.test//else.test", "/app/else.test"), ("mailto:a@b.test", "mailto:a@b.test"),
     ])
     func redirectsOfBackendsLeadBack(location: String, translated: String) throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")), status: 302,
             answering: "Location: \(location)\r\nContent-Length: 0\r\n\r\n")
         #expect(try bench.ask("/app/x").all("Location") == [translated])
     }
 
     @Test func aFoldedPlaceIsStillOneLine() throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/")), status: 302,
             answering: "Location: /a\r\n b\r\nContent-Length: 0\r\n\r\n")
         let response = try bench.ask("/app")
@@ -116,14 +116,14 @@ import Testing
 
     /// The scheme and host are preserved, because the backend may be redirecting the client to HTTPS.
     @Test func redirectsToTheHostThatWasAskedForKeepIt() throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/v2")), status: 302,
             answering: "Location: https://shop.test/v2/login\r\nContent-Length: 0\r\n\r\n")
         #expect(try bench.ask("/app/x")["Location"] == "https://shop.test/app/login")
     }
 
     @Test func pathsOfCookiesLeadBack() throws {
-        let bench = try RouteBench(
+        let bench = try RouteHarness(
             path: "/app", RouteBehavior(rewrite: RouteRewrite(prefix: "/", host: "inner.test")),
             answering: "Set-Cookie: a=/; Path=/; HttpOnly\r\nSet-Cookie: b=1;path=/x;Domain=.inner.test\r\n"
                 + "Set-Cookie: c=path=/\r\nContent-Length: 0\r\n\r\n")

@@ -4,16 +4,16 @@ import Testing
 
 /// Weighted traffic splits and request mirroring.
 @Suite struct SplitFlowTests {
-    private func split(stable: Int, beta: Int) throws -> RouteBench {
+    private func split(stable: Int, beta: Int) throws -> RouteHarness {
         let shares = [
             WeightedUpstream(upstream: "stable", weight: stable), WeightedUpstream(upstream: "beta", weight: beta),
         ]
-        return try RouteBench(
+        return try RouteHarness(
             [Route(paths: ["/"], action: .split(shares))],
             others: [("stable", try TestBackend(named: "stable")), ("beta", try TestBackend(named: "beta"))])
     }
 
-    private func betas(_ bench: RouteBench) throws -> Set<Int> {
+    private func betas(_ bench: RouteHarness) throws -> Set<Int> {
         var clients: Set<Int> = []
         for client in 0..<400 {
             let fields = ["X-Forwarded-For: 10.0.\(client / 200).\(client % 200)"]
@@ -37,7 +37,7 @@ import Testing
         let shadow = try TestBackend(answering: { _ in "HTTP/1.1 500 No\r\nContent-Length: 3\r\n\r\nbad" })
         let route = Route(
             paths: ["/"], action: .upstream("main"), behavior: RouteBehavior(mirror: RouteMirror(upstream: "shadow")))
-        let bench = try RouteBench([route], others: [("shadow", shadow)])
+        let bench = try RouteHarness([route], others: [("shadow", shadow)])
         #expect(try bench.ask("/a").text == "ok")
         #expect(try bench.ask("/b", method: "POST", body: "body").text == "ok")
         #expect(bench.gateway.wait { shadow.requests.count == 2 })
@@ -56,7 +56,7 @@ import Testing
         for (name, backend) in [("silent", silent), ("dead", dead)] {
             let route = Route(
                 paths: ["/"], action: .upstream("main"), behavior: RouteBehavior(mirror: RouteMirror(upstream: name)))
-            let bench = try RouteBench([route], others: [(name, backend)])
+            let bench = try RouteHarness([route], others: [(name, backend)])
             for _ in 0..<200 { #expect(try bench.ask("/").text == "ok") }
         }
         #expect(silent.connectionCount <= 64)
@@ -67,7 +67,7 @@ import Testing
             Route(name: "named", paths: ["/a"], action: .upstream("main")),
             Route(paths: ["/b"], action: .respond(RouteResponse(status: 404))),
         ]
-        let bench = try RouteBench(routes)
+        let bench = try RouteHarness(routes)
         for target in ["/a", "/a/x", "/b"] { _ = try bench.ask(target) }
         func responses(_ label: String) -> [UInt64] { bench.gateway.measures(route: label).responses }
         #expect(bench.gateway.wait { responses("named") == [0, 2, 0, 0, 0] && responses("* /b") == [0, 0, 0, 1, 0] })

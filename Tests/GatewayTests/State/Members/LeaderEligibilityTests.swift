@@ -15,7 +15,7 @@ private func cluster(_ nodes: NodeCapabilities?..., hasAddresses: Bool = true) -
     return LeaderEligibility(known, level: 2, hasAddresses: hasAddresses)
 }
 
-private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
+private func state(_ wishes: MemberChange.Request...) -> ClusterState {
     var state = ClusterState()
     let time = WallTime(millisecondsSince1970: 0)
     for id in [one, two, three] {
@@ -27,9 +27,9 @@ private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
 }
 
 /// Returns the Raft status of node 1.
-private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> Status {
+private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> RaftCoreStatus {
     let recovered = RecoveredState(foundingMembership: Membership(voters: [one, two, three]))
-    var status = Raft(Settings(id: one, seed: 1), recovered: recovered, at: .zero).status
+    var status = Raft(RaftSettings(id: one, seed: 1), recovered: recovered, at: .zero).status
     (status.leader, status.role) = (leader, leader == one ? .leader : .follower)
     status.peers = zip([two, three], matched).map {
         PeerStatus(id: $0, matched: LogIndex($1), lastContact: .zero, receivesSnapshot: false)
@@ -65,7 +65,7 @@ private func raft(leader: NodeID = one, matched: [UInt64] = [9, 8]) -> Status {
     }
 
     private func successor(
-        _ eligibility: LeaderEligibility, _ state: ClusterState = state(), _ raft: Status = raft(),
+        _ eligibility: LeaderEligibility, _ state: ClusterState = state(), _ raft: RaftCoreStatus = raft(),
         reachable: Set<NodeID> = [two, three]
     ) -> NodeID? {
         eligibility.successor(ofWitness: raft, state, reachable: reachable)

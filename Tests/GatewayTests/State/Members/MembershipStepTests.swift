@@ -12,7 +12,7 @@ private func record(_ number: UInt64) -> MemberRecord {
         id: id(number), name: "gw\(number)", raft: "10.0.0.\(number):1", admin: "10.0.0.\(number):2", version: "")
 }
 
-private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
+private func state(_ wishes: MemberChange.Request...) -> ClusterState {
     var state = ClusterState()
     for number in UInt64(1)...3 { _ = state.apply(.describeMember(record(number), at: stamp)) }
     for wish in wishes { _ = state.apply(.changeMember(MemberChange(wish, author: "eva", at: stamp))) }
@@ -20,9 +20,9 @@ private func state(_ wishes: MemberChange.Wish...) -> ClusterState {
 }
 
 /// Returns the status of node 1 as the leader of `membership`, derived from a real Raft core.
-private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -> Status {
+private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -> RaftCoreStatus {
     let core = Raft(
-        Settings(id: id(1), seed: 1), recovered: RecoveredState(foundingMembership: membership), at: .zero)
+        RaftSettings(id: id(1), seed: 1), recovered: RecoveredState(foundingMembership: membership), at: .zero)
     var status = core.status
     status.role = .leader
     status.peers = membership.everyone.filter { $0 != id(1) }.map {
@@ -35,7 +35,7 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
 @Suite struct MembershipStepTests {
     private let three = Membership(voters: [id(1), id(2), id(3)])
 
-    private func next(_ state: ClusterState, _ status: Status, able: [UInt64] = [2, 3, 4]) -> MembershipStep? {
+    private func next(_ state: ClusterState, _ status: RaftCoreStatus, able: [UInt64] = [2, 3, 4]) -> MembershipStep? {
         MembershipStep.next(for: state, leader: status, able: Set(able.map(id)), eligibility: LeaderEligibility())
     }
 
@@ -109,8 +109,8 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
     }
 }
 
-@Suite struct MemberWishTests {
-    private func apply(_ wish: MemberChange.Wish, to state: ClusterState) -> Outcome {
+@Suite struct MemberRequestTests {
+    private func apply(_ wish: MemberChange.Request, to state: ClusterState) -> CommandOutcome {
         var state = state
         return state.apply(.changeMember(MemberChange(wish, author: "eva", at: stamp)))
     }
@@ -145,7 +145,7 @@ private func leader(_ membership: Membership, matched: [UInt64: UInt64] = [:]) -
         var removed = state(.remove(id(2)))
         #expect(removed.apply(.forgetMembers([id(2), id(3)], at: stamp)) == .applied)
         #expect(removed.members.keys.sorted() == [id(1), id(3)])
-        let refusal = Outcome.refused(.member(.removedBefore(id(2))))
+        let refusal = CommandOutcome.refused(.member(.removedBefore(id(2))))
         #expect(apply(.add(record(2), votes: true), to: removed) == refusal)
         #expect(apply(.promote(id(2)), to: removed) == refusal)
         #expect(removed.apply(.describeMember(record(2), at: stamp)) == refusal)

@@ -22,20 +22,20 @@ private func image(_ port: UInt16) -> TCPConnectionImage {
     }
 
     @Test func ofTooManyAPartIsNamed() {
-        let many = (0...SharedConnections.capacity).map { number in
+        let many = (0...ConnectionRecordTable.capacity).map { number in
             ConnectionRecord.Flow(
                 local: SocketAddress(ip: IPAddress("10.0.0.100")!, port: number > 60_000 ? 81 : 80),
                 peer: SocketAddress(ip: IPAddress("192.0.2.7")!, port: UInt16(number % 60_001)))
         }
-        #expect(OrphanList([], open: Set(many)).ended.count == SharedConnections.capacity)
+        #expect(OrphanList([], open: Set(many)).ended.count == ConnectionRecordTable.capacity)
     }
 
     @Test func itTravelsAsAWholeOrNotAtAll() throws {
         let bytes = list.encoded()
         #expect(try OrphanList(decoding: bytes) == list)
-        #expect(throws: DecodingFault.self) { try OrphanList(decoding: bytes + [0]) }
+        #expect(throws: BinaryDecodingError.self) { try OrphanList(decoding: bytes + [0]) }
         for count in bytes.indices {
-            #expect(throws: DecodingFault.self) { try OrphanList(decoding: Array(bytes.prefix(count))) }
+            #expect(throws: BinaryDecodingError.self) { try OrphanList(decoding: Array(bytes.prefix(count))) }
         }
     }
 }

@@ -17,8 +17,8 @@ struct ConnectionLeftoverTests {
 struct LeftoversAsRoot {
     /// A gateway is killed and its address is removed before the kernel can deliver the FIN, which leaves the socket in
     /// FIN-WAIT-1.
-    @Test(arguments: [ConnectionCensus.Leftover.goesOn, .hasEnded])
-    func anEndThatNobodyHearsOfDoesNotOutliveTheConnection(leftover: ConnectionCensus.Leftover) throws {
+    @Test(arguments: [SocketDiagnostics.ConnectionFate.goesOn, .hasEnded])
+    func anEndThatNobodyHearsOfDoesNotOutliveTheConnection(leftover: SocketDiagnostics.ConnectionFate) throws {
         try Self.ip("link", "set", "lo", "up")
         try Self.ip("address", "add", "10.9.0.9/32", "dev", "lo")
         let own = try #require(IPAddress("10.9.0.9"))
@@ -35,7 +35,7 @@ struct LeftoversAsRoot {
             #expect(accepted.raw >= 0)
             try Self.ip("address", "delete", "10.9.0.9/32", "dev", "lo")
         }
-        let census = try ConnectionCensus()
+        let census = try SocketDiagnostics()
         #expect(try Self.states(of: flow).contains("FIN-WAIT-1"))
         try census.clear(flow, leftover)
         switch leftover {

@@ -4,10 +4,10 @@ import Testing
 import VirtualIP
 
 /// Tests connections that were offered to another node and then taken back.
-@Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
+@Suite(.enabled(if: TCPRepairSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
 struct ExportedConnectionsTests {
     @Test func whatRestsGoesOn() throws {
-        let pair = try ClientAndServer()
+        let pair = try LoopbackConnection()
         var exported = ExportedConnections([pair.address.ip])
         exported.add(try pair.captured(), unread: [])
         #expect(exported.images.map(\.local) == [pair.address])
@@ -21,7 +21,7 @@ struct ExportedConnectionsTests {
 
     /// The other node has these bytes too, so resuming here could process them twice.
     @Test func ofWhatTheWorkerHadReadTheClientHearsAReset() throws {
-        let pair = try ClientAndServer()
+        let pair = try LoopbackConnection()
         var exported = ExportedConnections([pair.address.ip])
         exported.add(try pair.captured(), unread: Array("GET".utf8))
         #expect(exported.images.map(\.unread) == [Array("GET".utf8)])
@@ -30,7 +30,7 @@ struct ExportedConnectionsTests {
     }
 
     @Test func ofWhatTheKernelHadTheClientHearsAReset() throws {
-        let pair = try ClientAndServer()
+        let pair = try LoopbackConnection()
         try pair.clientSends("GET")
         var exported = ExportedConnections([pair.address.ip])
         exported.add(try pair.captured(), unread: [])

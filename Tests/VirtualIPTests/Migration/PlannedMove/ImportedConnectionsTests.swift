@@ -4,15 +4,15 @@ import Testing
 import VirtualIP
 
 /// Tests connections that arrive from another node before their virtual address does.
-@Suite(.enabled(if: RepairedSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
+@Suite(.enabled(if: TCPRepairSocket.obstacle() == nil, "needs CAP_NET_ADMIN"))
 struct ImportedConnectionsTests {
-    private let pair: ClientAndServer
+    private let pair: LoopbackConnection
     private let image: TCPConnectionImage
     private let offered = Instant.zero + .seconds(100)
     private var arriving = ImportedConnections()
 
     init() throws {
-        pair = try ClientAndServer()
+        pair = try LoopbackConnection()
         let captured = try pair.captured()
         image = captured.image
         captured.abandon()

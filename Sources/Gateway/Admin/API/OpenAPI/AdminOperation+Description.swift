@@ -137,7 +137,7 @@ extension AdminOperation {
         case .putKey:
             .keyChange(
                 "Sets a key.",
-                [.key, .ifMatch, .ifNoneMatch], body: .bytes(limit: KeySpace.Limit.valueBytes), hasEntityTag: true)
+                [.key, .ifMatch, .ifNoneMatch], body: .bytes(limit: KeyValueStore.Limit.valueBytes), hasEntityTag: true)
         case .deleteKey: .keyChange("Deletes a key.", [.key, .ifMatch], problems: [404])
         }
     }
@@ -218,7 +218,7 @@ extension OperationDescription {
         ],
         body: Body(
             contentType: "application/json5",
-            schema: ["type": "string", "maxLength": .integer(Command.Limit.sourceBytes)]),
+            schema: ["type": "string", "maxLength": .integer(ClusterCommand.Limit.sourceBytes)]),
         answer: .document(RevisionDocument.self), problems: writing + [412, 422])
 
     fileprivate static let difference = Self(

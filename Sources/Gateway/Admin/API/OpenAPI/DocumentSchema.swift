@@ -6,8 +6,8 @@ enum DocumentSchema {
     /// Returns the schema of a type, and a placeholder value with which the enclosing type's decoding can continue.
     static func schema<Value: Decodable>(of type: Value.Type) -> (schema: JSONValue, sample: Value) {
         if let (schema, sample) = primitive(type) { return (schema, force(sample)) }
-        if let list = type as? any RecordedArray.Type { return (list.schema, force(list.empty)) }
-        if let words = type as? any RecordedWord.Type, let first = words.recorded {
+        if let list = type as? any ArraySchemaProviding.Type { return (list.schema, force(list.empty)) }
+        if let words = type as? any EnumSchemaProviding.Type, let first = words.recorded {
             return (["type": "string", "enum": .array(first.words.map { .string($0) })], force(first.sample))
         }
         let recorder = SchemaRecorder()
@@ -15,7 +15,7 @@ enum DocumentSchema {
             preconditionFailure("\(type) decodes itself in a way that can not be recorded")
         }
         var schema = recorder.schema
-        if let described = type as? any DescribedDocument.Type { schema = schema.describing(described.properties) }
+        if let described = type as? any SchemaAnnotated.Type { schema = schema.describing(described.properties) }
         return (schema, sample)
     }
 
@@ -39,7 +39,7 @@ enum DocumentSchema {
 }
 
 /// A document type that adds descriptions or constraints to its derived JSON Schema.
-protocol DescribedDocument {
+protocol SchemaAnnotated {
     /// Extra JSON Schema keywords, keyed by property name.
     static var properties: [String: [String: JSONValue]] { get }
 }
@@ -63,22 +63,22 @@ extension JSONValue {
     }
 }
 
-private protocol RecordedArray {
+private protocol ArraySchemaProviding {
     static var schema: JSONValue { get }
     static var empty: Any { get }
 }
 
-extension Array: RecordedArray where Element: Decodable {
+extension Array: ArraySchemaProviding where Element: Decodable {
     fileprivate static var schema: JSONValue { ["type": "array", "items": DocumentSchema.of(Element.self)] }
     fileprivate static var empty: Any { [Element]() }
 }
 
 /// An enumeration whose raw values form the `enum` list of its JSON Schema.
-protocol RecordedWord {
+protocol EnumSchemaProviding {
     static var recorded: (words: [String], sample: Any)? { get }
 }
 
-extension RecordedWord where Self: CaseIterable & RawRepresentable<String> {
+extension EnumSchemaProviding where Self: CaseIterable & RawRepresentable<String> {
     static var recorded: (words: [String], sample: Any)? {
         allCases.first.map { (allCases.map(\.rawValue), $0) }
     }
@@ -154,8 +154,8 @@ private final class SchemaRecorder: Decoder {
     }
 }
 
-extension BackendMode: RecordedWord {}
-extension MemberDirectory.Standing: RecordedWord {}
-extension MemberDirectory.Transition: RecordedWord {}
-extension NodeRole: RecordedWord {}
-extension StatusVerdict.Condition: RecordedWord {}
+extension BackendMode: EnumSchemaProviding {}
+extension MemberDirectory.VotingRole: EnumSchemaProviding {}
+extension MemberDirectory.Transition: EnumSchemaProviding {}
+extension NodeRole: EnumSchemaProviding {}
+extension ClusterHealth.Condition: EnumSchemaProviding {}

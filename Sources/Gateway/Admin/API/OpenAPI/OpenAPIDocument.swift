@@ -79,7 +79,7 @@ package enum OpenAPIDocument {
 
 extension DocumentSchema {
     /// A schema that is listed by name under `components/schemas` in the OpenAPI document.
-    private struct Named {
+    private struct NamedSchema {
         let name: String
         let type: ObjectIdentifier
         let schema: JSONValue
@@ -91,7 +91,7 @@ extension DocumentSchema {
         }
     }
 
-    private static let named: [Named] = [
+    private static let named: [NamedSchema] = [
         .init("Backends", BackendsDocument.self), .init("BackendMode", BackendModeDocument.self),
         .init("BackendWeight", BackendWeightDocument.self), .init("Consumer", ConsumerDocument.self),
         .init("NewKey", NewKeyDocument.self), .init("Password", PasswordDocument.self),

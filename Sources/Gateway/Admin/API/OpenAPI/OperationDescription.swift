@@ -6,12 +6,12 @@ struct OperationDescription {
     }
 
     struct Parameter {
-        enum Place: String {
+        enum Location: String {
             case path, query, header
         }
 
         var name: String
-        var place: Place
+        var place: Location
         var summary: String
         var schema: JSONValue
     }
@@ -22,19 +22,19 @@ struct OperationDescription {
         var isRequired = true
     }
 
-    struct Answer {
+    struct Response {
         var status: UInt16 = 200
         var contentType = "application/json"
         var schema: JSONValue
         var hasEntityTag = false
 
         /// Describes a JSON response whose schema is derived from `type`.
-        static func document(_ type: any Decodable.Type, status: UInt16 = 200, hasEntityTag: Bool = false) -> Answer {
-            Answer(status: status, schema: DocumentSchema.reference(to: type), hasEntityTag: hasEntityTag)
+        static func document(_ type: any Decodable.Type, status: UInt16 = 200, hasEntityTag: Bool = false) -> Response {
+            Response(status: status, schema: DocumentSchema.reference(to: type), hasEntityTag: hasEntityTag)
         }
 
-        static func text(_ contentType: String = "text/plain; charset=utf-8", hasEntityTag: Bool = false) -> Answer {
-            Answer(contentType: contentType, schema: ["type": "string"], hasEntityTag: hasEntityTag)
+        static func text(_ contentType: String = "text/plain; charset=utf-8", hasEntityTag: Bool = false) -> Response {
+            Response(contentType: contentType, schema: ["type": "string"], hasEntityTag: hasEntityTag)
         }
     }
 
@@ -42,7 +42,7 @@ struct OperationDescription {
     var summary: String
     var parameters: [Parameter] = []
     var body: Body?
-    var answer: Answer
+    var answer: Response
     /// The error status codes that this operation can return in addition to `commonErrorStatuses`.
     var problems: [UInt16] = []
 

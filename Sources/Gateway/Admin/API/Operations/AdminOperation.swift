@@ -77,7 +77,7 @@ package enum AdminOperation: String, CaseIterable, Sendable {
     /// response if none matches.
     package static func find(
         _ request: AdminRequest
-    ) throws(AdminRoute.Refused) -> (operation: AdminOperation, parameters: [String: String]) {
+    ) throws(AdminAction.Rejection) -> (operation: AdminOperation, parameters: [String: String]) {
         var methods: [HTTPMethod] = []
         for (operation, endpoint) in table {
             guard let parameters = endpoint.parameters(of: request.path) else { continue }
@@ -85,12 +85,12 @@ package enum AdminOperation: String, CaseIterable, Sendable {
             methods += endpoint.method == .get ? [.get, .head] : [endpoint.method]
         }
         if methods.isEmpty {
-            throw AdminRoute.refused(404, "no such path", "see GET /v1/openapi.json for all paths")
+            throw AdminAction.refused(404, "no such path", "see GET /v1/openapi.json for all paths")
         }
         let allowed = methods.map { "\($0)".uppercased() }.joined(separator: ", ")
         var response = AdminResponse.problem(405, "method not allowed", right: "use \(allowed)")
         response.allow = allowed
-        throw AdminRoute.Refused(response: response)
+        throw AdminAction.Rejection(response: response)
     }
 
     private static let table = allCases.map { ($0, $0.endpoint) }

@@ -5,7 +5,7 @@ import Synchronization
 /// Verifies passwords on a dedicated thread, because one password hash takes as long as thousands of requests.
 final class PasswordChecker: Sendable {
     private enum Event: Sendable {
-        case check(PasswordCheck, PausedRequest)
+        case check(PasswordCheck, SuspendedRequest)
         case stop
     }
 
@@ -14,7 +14,7 @@ final class PasswordChecker: Sendable {
     /// The password thread runs at low priority, so that password guessing cannot take CPU time from requests.
     private static let nice: Int32 = 10
 
-    let known = KnownPasswords()
+    let known = VerifiedPasswordCache()
     private let events: Mailbox<Event>
     private let thread = Mutex<Posix.Thread?>(nil)
 
@@ -23,13 +23,13 @@ final class PasswordChecker: Sendable {
     deinit { known.deallocate() }
 
     /// - Parameter resume: Called on the password thread with the verdict, once for each submitted request.
-    func start(_ tell: @escaping @Sendable (PausedRequest, CredentialVerdict) -> Void) throws(SystemError) {
+    func start(_ tell: @escaping @Sendable (SuspendedRequest, CredentialVerdict) -> Void) throws(SystemError) {
         let started = try Posix.Thread(name: "passwords", stackBytes: 512 << 10) { [self] in run(tell) }
         thread.withLock { $0 = started }
     }
 
     /// Queues a password for verification. Returns false if too many requests are already waiting.
-    func ask(_ check: PasswordCheck, for request: PausedRequest) -> Bool { events.post(.check(check, request)) }
+    func ask(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool { events.post(.check(check, request)) }
 
     /// Stops and joins the password thread. Call this only after the workers have stopped submitting checks.
     func stop() {
@@ -38,7 +38,7 @@ final class PasswordChecker: Sendable {
         thread.join()
     }
 
-    private func run(_ tell: (PausedRequest, CredentialVerdict) -> Void) {
+    private func run(_ tell: (SuspendedRequest, CredentialVerdict) -> Void) {
         _ = clinux_set_thread_nice(Self.nice)
         var queue = PasswordQueue()
         while true {
@@ -55,7 +55,7 @@ final class PasswordChecker: Sendable {
     }
 
     /// Moves submitted checks from the mailbox into `queue`. Returns false if the thread has been told to stop.
-    private func take(into queue: inout PasswordQueue, _ tell: (PausedRequest, CredentialVerdict) -> Void) -> Bool {
+    private func take(into queue: inout PasswordQueue, _ tell: (SuspendedRequest, CredentialVerdict) -> Void) -> Bool {
         let now = Instant.now()
         for event in events.drain() {
             switch event {

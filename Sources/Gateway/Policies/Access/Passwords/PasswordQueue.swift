@@ -31,14 +31,14 @@ package struct PasswordQueue: Sendable {
         package static let checksOfClient = 8
     }
 
-    private var waiting: [(check: PasswordCheck, requests: [PausedRequest])] = []
+    private var waiting: [(check: PasswordCheck, requests: [SuspendedRequest])] = []
 
     package init() {}
 
     package var next: PasswordCheck? { waiting.first?.check }
 
     /// Queues a check, or joins an identical one. Returns false if the queue or the client's share of it is full.
-    package mutating func add(_ check: PasswordCheck, for request: PausedRequest) -> Bool {
+    package mutating func add(_ check: PasswordCheck, for request: SuspendedRequest) -> Bool {
         if let index = waiting.firstIndex(where: { $0.check.digest == check.digest }) {
             waiting[index].requests.append(request)
             return true
@@ -52,5 +52,5 @@ package struct PasswordQueue: Sendable {
     }
 
     /// Removes the first check and returns the requests that are waiting for its result.
-    package mutating func removeNext() -> [PausedRequest] { waiting.removeFirst().requests }
+    package mutating func removeNext() -> [SuspendedRequest] { waiting.removeFirst().requests }
 }

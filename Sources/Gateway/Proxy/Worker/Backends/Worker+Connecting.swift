@@ -6,7 +6,7 @@ import TLS
 /// Choosing a backend for a request, and getting a connection to it.
 extension Worker where E: ~Copyable {
     @inline(__always)
-    func isServing(_ slot: Slot) -> Bool { slot != .none && upstreams[slot].pointee.state == .serving }
+    func isServing(_ slot: ConnectionSlot) -> Bool { slot != .none && upstreams[slot].pointee.state == .serving }
 
     /// Picks a backend for the request and starts an attempt on a pooled or new connection. Queues or fails the request
     /// if no backend can take it.
@@ -80,9 +80,9 @@ extension Worker where E: ~Copyable {
     mutating func dial(
         _ backend: BackendSlot, _ timeout: Nanoseconds, for request: UnsafeMutablePointer<Request>,
         after introduction: UnsafeRawBufferPointer? = nil
-    ) throws(SystemError) -> Slot? {
+    ) throws(SystemError) -> ConnectionSlot? {
         if speaksHTTP2(backend, to: request) { return try dialStream(backend, timeout, for: request) }
-        guard hasRoomForConnection, let upstream = upstreams.insert(UpstreamConnection(to: backend)) else { return nil }
+        guard hasRoomForConnection, let upstream = upstreams.insert(BackendConnection(to: backend)) else { return nil }
         do throws(SystemError) {
             try engine.connect(upstream, to: backend.address)
         } catch {
@@ -114,7 +114,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    private mutating func serve(_ slot: Slot, _ request: UnsafeMutablePointer<Request>, isReused: Bool) {
+    private mutating func serve(_ slot: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, isReused: Bool) {
         let upstream = upstreams[slot]
         upstream.pointee.beginExchange(.serving)
         upstream.pointee.request = request.pointee.slot
@@ -123,7 +123,7 @@ extension Worker where E: ~Copyable {
         request.pointee.attempt.upstream = slot
     }
 
-    mutating func upstreamConnected(_ slot: Slot) {
+    mutating func upstreamConnected(_ slot: ConnectionSlot) {
         switch upstreams[slot].pointee.state {
         case .connecting, .serving, .idle, .resting, .racing, .closed: break
         case .carrying: return sessionConnected(slot)
@@ -139,7 +139,7 @@ extension Worker where E: ~Copyable {
         report(.connected, request)
     }
 
-    mutating func upstreamConnectFailed(_ slot: Slot, _ code: Int32) {
+    mutating func upstreamConnectFailed(_ slot: ConnectionSlot, _ code: Int32) {
         if upstreams[slot].pointee.state == .carrying { return sessionFailed(slot, code) }
         connectFailed(slot, code, engine.serverFault(slot))
     }
@@ -147,7 +147,7 @@ extension Worker where E: ~Copyable {
     /// Passes a failed connect on to the request, hedge or subrequest that was waiting for the connection.
     ///
     /// - Parameter tlsError: The handshake error, if TLS was the cause.
-    mutating func connectFailed(_ slot: Slot, _ code: Int32, _ fault: ServerFault?) {
+    mutating func connectFailed(_ slot: ConnectionSlot, _ code: Int32, _ fault: OutboundTLSFailure?) {
         let upstream = upstreams[slot]
         if upstream.pointee.state == .mirroring { return closeUpstream(slot) }
         if upstream.pointee.state == .asking { return endQuestion(slot, .unverifiable) }
@@ -164,13 +164,13 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func tell(
-        _ fault: ServerFault, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
+        _ fault: OutboundTLSFailure, _ address: SocketAddress, _ request: UnsafeMutablePointer<Request>
     ) {
         engine.handshakes.note(fault, of: address, upstream: upstreamName(of: request))
     }
 
     mutating func failureAtConnectTimeout(
-        _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>
+        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>
     ) -> PassiveFailure {
         let connection = upstream.pointee.isStream ? streamPool.dialled(upstream.pointee.backendID) : slot
         guard connection != .none, engine.isShakingHands(connection) else { return .connectTimedOut }
@@ -179,7 +179,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Returns the reason why a new connection ended before any response byte arrived.
-    mutating func failureAtEnd(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>)
+    mutating func failureAtEnd(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>)
         -> PassiveFailure
     {
         guard let fault = engine.serverFault(slot) else { return .closedBeforeReply }

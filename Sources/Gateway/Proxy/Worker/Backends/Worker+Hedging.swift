@@ -76,7 +76,7 @@ extension Worker where E: ~Copyable {
 
     /// Performs an action of the hedge state machine. Returns true if the hedged attempt has replaced the primary one.
     private mutating func carryOut(
-        _ action: Hedge.Action, _ request: UnsafeMutablePointer<Request>, choice: Int32? = nil
+        _ action: HedgeStateMachine.Action, _ request: UnsafeMutablePointer<Request>, choice: Int32? = nil
     ) -> Bool {
         switch action {
         case .none, .arm: break
@@ -94,7 +94,7 @@ extension Worker where E: ~Copyable {
         guard let route = request.pointee.route else { return }
         let backend = route.pointee.backends[Int(choice)]
         backend.counters.pointee.requests.add(1, ordering: .relaxed)
-        UpstreamCells(route.pointee.cells, worker: index).countHedge()
+        UpstreamCounters(route.pointee.cells, worker: index).countHedge()
         request.pointee.logEntry?.pointee.isHedged = true
         request.pointee.second.backendIndex = choice
         request.pointee.second.startedAt = now
@@ -119,7 +119,7 @@ extension Worker where E: ~Copyable {
 
     // MARK: - Events of the hedged attempt
 
-    mutating func secondConnected(_ upstreamSlot: Slot) {
+    mutating func secondConnected(_ upstreamSlot: ConnectionSlot) {
         let request = requests[upstreams[upstreamSlot].pointee.request]
         let isIntroduced = introduce(request, to: upstreamSlot)
         _ = carryOut(request.pointee.race.handle(isIntroduced ? .secondConnected : .secondFailed), request)
@@ -130,7 +130,7 @@ extension Worker where E: ~Copyable {
         let upstream = upstreams[slot]
         upstream.pointee.beginExchange(.racing)
         upstream.pointee.wireBytesBefore = engine.wireBytes(slot, of: upstream.pointee.sentBytes)
-        engine.receive(slot, limit: Scratch.unreadCapacity)
+        engine.receive(slot, limit: ScratchBuffer.unreadCapacity)
         upstream.pointee.sentBytes += UInt64(request.pointee.kept.count)
         switch engine.send(slot, request.pointee.kept.bytes) {
         case .done, .pending: break
@@ -144,7 +144,7 @@ extension Worker where E: ~Copyable {
 
     /// Handles a hedged attempt that could not connect or lost its connection. `failure` is nil if the backend is not
     /// at fault.
-    mutating func secondFailed(_ upstreamSlot: Slot, _ failure: PassiveFailure?) {
+    mutating func secondFailed(_ upstreamSlot: ConnectionSlot, _ failure: PassiveFailure?) {
         let request = requests[upstreams[upstreamSlot].pointee.request]
         if let failure { noteSecondFailure(failure, request) }
         _ = carryOut(request.pointee.race.handle(.secondFailed), request)
@@ -158,7 +158,7 @@ extension Worker where E: ~Copyable {
 
     /// Handles the first response bytes of the hedged attempt. Returns true if it has won, in which case the caller
     /// processes `bytes` as the request's response.
-    mutating func secondReceived(_ upstreamSlot: Slot, _ bytes: UnsafeRawBufferPointer) -> Bool {
+    mutating func secondReceived(_ upstreamSlot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> Bool {
         let request = requests[upstreams[upstreamSlot].pointee.request]
         let failure = failure(in: bytes, request)
         if let failure { noteSecondFailure(failure, request) }
@@ -223,9 +223,9 @@ extension Worker where E: ~Copyable {
         if route.pointee.algorithm == .peakEWMA {
             observeLatency(request.pointee.backend, since: request.pointee.attempt.startedAt)
         }
-        UpstreamCells(route.pointee.cells, worker: index).countHedgeWon()
+        UpstreamCounters(route.pointee.cells, worker: index).countHedgeWon()
         let second = request.pointee.second
-        request.pointee.second = Attempt()
+        request.pointee.second = BackendAttempt()
         discardUpstream(of: request)
         request.pointee.attempt = second
         request.pointee.logEntry?.pointee.backend = route.pointee.backends[Int(second.backendIndex)].address

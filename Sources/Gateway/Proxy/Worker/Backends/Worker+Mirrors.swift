@@ -40,17 +40,17 @@ extension Worker where E: ~Copyable {
             end += 1
         }
         guard end + 4 <= request.count else { return nil }
-        var output = HeadOutput(headBuffer)
+        var output = HeadWriter(headBuffer)
         output.write(0..<end + 2, of: request)
         output.write("X-Mirrored-By: gwnode\r\nConnection: close\r\n\r\n")
         output.write(end + 4..<request.count, of: request)
         return output.count.map { UnsafeRawBufferPointer(rebasing: headBuffer[..<$0]) }
     }
 
-    mutating func mirrorConnected(_ slot: Slot) {
+    mutating func mirrorConnected(_ slot: ConnectionSlot) {
         let upstream = upstreams[slot]
         setTimer(.responseHead, upstream: slot, UpstreamTimeouts.standard.response)
-        engine.receive(slot, limit: Scratch.headCapacity)
+        engine.receive(slot, limit: ScratchBuffer.headCapacity)
         // The engine buffers whatever the kernel does not accept at once, so the request can be released afterwards.
         _ = engine.send(slot, upstream.pointee.longHead.bytes)
         keptRequests.giveBack(&upstream.pointee.longHead)

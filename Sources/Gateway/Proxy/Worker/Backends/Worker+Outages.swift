@@ -47,7 +47,7 @@ extension Worker where E: ~Copyable {
                 return backend
             }
             // The upstream has no backend yet, or none is left to probe.
-            if now - began < Outage.beginning {
+            if now - began < OutageProber.beginning {
                 waitForBackend(request, route)
             } else {
                 report(.unavailable, request)
@@ -64,10 +64,10 @@ extension Worker where E: ~Copyable {
     func beginWaitForBackend(_ request: UnsafeMutablePointer<Request>, _ route: UnsafePointer<UpstreamTable>) {
         if request.pointee.wait.isForBackend { return }
         request.pointee.wait.isForBackend = true
-        if request.pointee.wait.ticket == 0 { request.pointee.wait.ticket = Request.Wait.unplaced }
+        if request.pointee.wait.ticket == 0 { request.pointee.wait.ticket = Request.WaitState.unplaced }
         let isUnseen = request.pointee.attempts > 0 && request.pointee.retryCost == .none
         let begin = isUnseen ? request.pointee.attempt.startedAt : now
-        request.pointee.wait.end = Outage.end(of: route.pointee.retry.waitForBackend, from: begin)
+        request.pointee.wait.end = OutageProber.end(of: route.pointee.retry.waitForBackend, from: begin)
     }
 
     private mutating func waitForBackend(
@@ -107,10 +107,10 @@ extension Worker where E: ~Copyable {
         guard request.pointee.wait.isTrying, let route = request.pointee.route,
             let backend = request.pointee.backend
         else { return }
-        request.pointee.wait = Request.Wait()
+        request.pointee.wait = Request.WaitState()
         backend.pointee.counters.pointee.noteReached(since: request.pointee.attempt.startedAt)
         noteConnected(request)
-        for _ in 0..<Outage.calledByAnswer { callNext(request) }
+        for _ in 0..<OutageProber.calledByAnswer { callNext(request) }
         // The backend stays avoided until the queue is empty, so that new requests line up behind the queued ones.
         if route.pointee.gate.pointee.waiting == 0 { backend.pointee.counters.pointee.readmit() }
     }

@@ -14,7 +14,7 @@ extension Worker where E: ~Copyable {
             engine.unread(request.pointee.client, UnsafeRawBufferPointer(bytes))
             return actions
         }
-        do throws(HTTPFault) {
+        do throws(HTTPError) {
             let (part, _) = try decodeRequestBody(request, bytes)
             keep(part, request)
             return request.pointee.isBodyRead ? actions.union(request.pointee.exchange.handle(.requestEnd)) : actions
@@ -40,7 +40,7 @@ extension Worker where E: ~Copyable {
         bodyIsDue(request)
         let part: UnsafeRawBufferPointer
         let cutTrailer: Int
-        do throws(HTTPFault) {
+        do throws(HTTPError) {
             (part, cutTrailer) = try decodeRequestBody(request, bytes)
         } catch {
             report(.invalidRequest(error), request)
@@ -72,7 +72,7 @@ extension Worker where E: ~Copyable {
     /// - Returns: The bytes to forward, and the length of an incomplete trailer section that was put back.
     private mutating func decodeRequestBody(
         _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeMutableRawBufferPointer
-    ) throws(HTTPFault) -> (UnsafeRawBufferPointer, cutTrailer: Int) {
+    ) throws(HTTPError) -> (UnsafeRawBufferPointer, cutTrailer: Int) {
         var progress = try request.pointee.body.decode(bytes)
         if !progress.trailer.isEmpty, let plan = request.pointee.plan {
             // Fields that the route strips from the head must not be smuggled in as trailers.
@@ -91,7 +91,7 @@ extension Worker where E: ~Copyable {
             if request.pointee.bodyBytes > longestBody(request) { throw .bodyTooLarge }
         }
         return (
-            ScratchFraming.frame(bytes, progress, isChunked: isChunked),
+            InPlaceFraming.frame(bytes, progress, isChunked: isChunked),
             progress.isComplete ? 0 : bytes.count - progress.consumed
         )
     }
@@ -104,7 +104,7 @@ extension Worker where E: ~Copyable {
 
     private func canKeep(_ count: Int, _ request: UnsafeMutablePointer<Request>) -> Bool {
         let room = BufferPool.smallCapacity - Int(request.pointee.kept.count)
-        return request.pointee.kept.base != nil && count + ScratchFraming.maximumGrowth <= room
+        return request.pointee.kept.base != nil && count + InPlaceFraming.maximumGrowth <= room
     }
 
     private mutating func keep(_ part: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>) {
@@ -155,21 +155,21 @@ extension Worker where E: ~Copyable {
         request.pointee.isCall ? request.pointee.route?.pointee.timeouts.idle : nil
     }
 
-    private func canSendBody(to upstream: Slot) -> Bool {
+    private func canSendBody(to upstream: ConnectionSlot) -> Bool {
         !upstreams[upstream].pointee.isSendBroken && engine.unsentBytes(upstream) == 0 && !engine.isMute(upstream)
     }
 
     /// The receive limit for the request body: as large as possible, while any pipelined bytes after the body still fit
     /// into the engine's unread buffer.
     private func bodyLimit(_ request: UnsafeMutablePointer<Request>) -> Int {
-        guard let remaining = request.pointee.body.remaining else { return Scratch.unreadCapacity }
-        return Int(min(remaining, UInt64(Scratch.capacity - Scratch.headCapacity))) + Scratch.headCapacity
+        guard let remaining = request.pointee.body.remaining else { return ScratchBuffer.unreadCapacity }
+        return Int(min(remaining, UInt64(ScratchBuffer.capacity - ScratchBuffer.headCapacity))) + ScratchBuffer.headCapacity
     }
 
     /// Sends the request head and any buffered body to the backend, and then streams the rest of the body.
     mutating func forwardRequest(_ request: UnsafeMutablePointer<Request>) {
         // Limit the first receive to a head and a small body, so that the rest of a long body can be spliced.
-        engine.receive(request.pointee.attempt.upstream, limit: Scratch.unreadCapacity)
+        engine.receive(request.pointee.attempt.upstream, limit: ScratchBuffer.unreadCapacity)
         send(request.pointee.kept.bytes, toUpstreamOf: request)
         if !request.pointee.isBodyRead {
             // Flush the head first. A long body cannot be replayed, so none of it is consumed until the connection is
@@ -195,7 +195,7 @@ extension Worker where E: ~Copyable {
     /// Arms the response timeout while the backend has to read or respond, and disarms it while the gateway is waiting
     /// for the client's body.
     mutating func awaitResponse(
-        _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ request: UnsafeMutablePointer<Request>
+        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ request: UnsafeMutablePointer<Request>
     ) {
         guard upstream.pointee.awaitsHead, let route = request.pointee.route else { return }
         if request.pointee.isBodyRead || request.pointee.awaitsContinue || engine.unsentBytes(slot) > 0 {

@@ -51,7 +51,7 @@ extension Worker where E: ~Copyable {
 
     /// Abandons the current attempt in favor of a running hedge or another backend. Returns false if there is neither,
     /// or no retry is allowed.
-    private mutating func tryAgain(after failure: ExchangeAnswer, _ request: UnsafeMutablePointer<Request>) -> Bool {
+    private mutating func tryAgain(after failure: LocalResponse, _ request: UnsafeMutablePointer<Request>) -> Bool {
         if secondStandsIn(request) { return true }
         return request.pointee.exchange.mayTryAgain && leaveBackend(.tryAgain(failure), request)
     }
@@ -99,20 +99,20 @@ extension Worker where E: ~Copyable {
     mutating func isRejected(
         call head: ResponseHead, _ source: UnsafeRawBufferPointer, _ request: UnsafeMutablePointer<Request>
     ) -> Bool {
-        guard let status = CallStatus(head, of: source, fields),
+        guard let status = GRPCStatus(head, of: source, fields),
             request.pointee.route?.pointee.retry.callStatuses.contains(status) == true
         else { return false }
         return secondStandsIn(request) || request.pointee.exchange.canTryAgain && leaveBackend(.declined, request)
     }
 
-    mutating func refuseResponse(_ fault: HTTPFault, _ request: UnsafeMutablePointer<Request>) {
+    mutating func refuseResponse(_ fault: HTTPError, _ request: UnsafeMutablePointer<Request>) {
         noteFailure(.invalidResponse(fault), of: request)
         if !tryAgain(after: .backendFaulty(fault), request) { report(.invalidResponse(fault), request) }
     }
 
     /// Handles the per-try timeout by failing over to another backend. If that is not possible, the attempt gets the
     /// rest of the response timeout.
-    mutating func tryTimeout(_ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>) {
+    mutating func tryTimeout(_ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>) {
         let request = requests[upstream.pointee.request]
         guard let route = request.pointee.route, let spent = route.pointee.retry.tryTimeout else { return }
         noteFailure(.responseTimedOut, of: request)

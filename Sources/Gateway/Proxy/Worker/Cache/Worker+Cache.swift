@@ -7,7 +7,7 @@ extension Worker where E: ~Copyable {
     @inline(never)
     mutating func askCache(
         _ rules: CacheRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
+        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) {
         let isPatient = request.pointee.cacheUse != .pass
         if request.pointee.timer == .cache { request.pointee.timer = .none }
@@ -28,13 +28,13 @@ extension Worker where E: ~Copyable {
         }
         // Build the key in `responseBuffer`, because `headers` uses `headBuffer` and `linesBuffer`.
         let keyBuffer = UnsafeMutableRawBufferPointer(
-            rebasing: answerBuffer[OwnResponse.headRoom...].prefix(linesBuffer.count))
-        var output = HeadOutput(keyBuffer)
+            rebasing: answerBuffer[LocalResponseWriter.headRoom...].prefix(linesBuffer.count))
+        var output = HeadWriter(keyBuffer)
         rules.writeKey(of: facts, to: &output)
         let keyEnd = output.end
         guard ForwardedURL.write(&headers, fields, facts, to: &output), let count = output.count else { return }
         let key = UnsafeRawBufferPointer(rebasing: keyBuffer[..<keyEnd])
-        var question = CacheQuestion(
+        var question = CacheLookup(
             key: key, hash: options.cache.hash(key), path: head.normalPath(of: bytes, fields),
             host: facts.host,
             scope: rules.scope(of: request.pointee.target), coding: request.pointee.coding,
@@ -62,25 +62,25 @@ extension Worker where E: ~Copyable {
         if case .busy = reply, isPatient {
             question.waiter = beginPause(request)
             reply = options.cache.ask(question, &headers, fields, at: now)
-            if case .wait = reply { return setTimer(.cache, request, Filling.patience) }
-            request.pointee.wait = Request.Wait()
+            if case .wait = reply { return setTimer(.cache, request, CacheFill.patience) }
+            request.pointee.wait = Request.WaitState()
         }
         take(reply, head, request, bytes)
     }
 
     private mutating func take(
-        _ reply: CacheReply, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ reply: CacheLookupResult, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
     ) {
         let course = courses + Int(request.pointee.slot.index)
         switch reply {
         case .answer(let answer):
             course.initialize(
-                to: CacheCourse(answer: .passRetained(answer), part: answer.part(for: head, bytes, fields)))
+                to: CacheContext(answer: .passRetained(answer), part: answer.part(for: head, bytes, fields)))
             request.pointee.cacheUse = .hit
             counters.pointee.cacheHits.increase()
         case .fetch(let filling, let stale), .ask(let filling, let stale, _):
-            course.initialize(to: CacheCourse(filling: .passRetained(filling)))
+            course.initialize(to: CacheContext(filling: .passRetained(filling)))
             if let stale {
                 course.pointee.answer = .passRetained(stale)
                 course.pointee.part = stale.part(for: head, bytes, fields)
@@ -122,11 +122,11 @@ extension Worker where E: ~Copyable {
         let number = request.pointee.wait.pause
         if number == 0 { return }
         request.pointee.cacheUse = .pass
-        proceed(PausedRequest(worker: index, request: request.pointee.slot, number: number), .limit(.unknown))
+        proceed(SuspendedRequest(worker: index, request: request.pointee.slot, number: number), .limit(.unknown))
     }
 
     /// Writes the conditional header fields with which the backend revalidates the stale cached response.
-    func writeValidators(_ request: UnsafeMutablePointer<Request>, to output: inout HeadOutput) {
+    func writeValidators(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
         guard let answer = courses[Int(request.pointee.slot.index)].answer?.takeUnretainedValue() else {
             return
         }
@@ -143,7 +143,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Writes the Cache-Status field (RFC 9211) of a backend's response, which states why the request was forwarded.
-    func writeCacheStatus(_ request: UnsafeMutablePointer<Request>, to output: inout HeadOutput) {
+    func writeCacheStatus(_ request: UnsafeMutablePointer<Request>, to output: inout HeadWriter) {
         switch request.pointee.cacheUse {
         case .hit: return
         case .none: output.write("Cache-Status: gwnode; fwd=method")

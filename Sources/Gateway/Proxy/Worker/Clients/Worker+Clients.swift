@@ -13,7 +13,7 @@ extension Worker where E: ~Copyable {
 
     @inline(__always)
     mutating func beginRequest(
-        _ exchange: Exchange, on slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>
+        _ exchange: Exchange, on slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>
     ) -> UnsafeMutablePointer<Request> {
         assertInvariant(client.pointee.state == .open && client.pointee.request == .none, "one request at a time")
         guard let place = requests.insert(Request(exchange, of: client.pointee.peer.ip, on: slot)) else {
@@ -28,7 +28,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Closes the connection now if it is idle, and otherwise after the response in flight.
-    mutating func endSoon(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    mutating func endSoon(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         // A stream always ends with its response.
         if client.pointee.isStream { return }
         client.pointee.session.endsAfterResponse = true
@@ -39,7 +39,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Waits for the next request, once the kernel has accepted all of the previous response.
-    mutating func nextRequest(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    mutating func nextRequest(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
             awaitSend(slot, client)
@@ -47,13 +47,13 @@ extension Worker where E: ~Copyable {
         }
         if departure != nil, isLeaving(slot, client) { return }
         setTimer(.keepAlive, slot, clientTimeouts.keepAlive)
-        engine.receive(slot, limit: Scratch.headCapacity)
+        engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }
 
     /// Closes the connection after all pending output. If the client may still be sending, this is a lingering close:
     /// send FIN and keep reading for a while. Closing with unread input would reset the connection and could destroy
     /// the response in transit (RFC 9112 section 9.6).
-    mutating func finishClient(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    mutating func finishClient(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         withdraw(slot)
         let isDone =
@@ -71,16 +71,16 @@ extension Worker where E: ~Copyable {
         client.pointee.state = .lingering
         engine.finishSending(slot)
         setTimer(.linger, slot, options.pauses.linger)
-        engine.receive(slot, limit: Scratch.capacity)
+        engine.receive(slot, limit: ScratchBuffer.capacity)
     }
 
-    mutating func dropLingering(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ count: Int) {
+    mutating func dropLingering(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ count: Int) {
         client.pointee.lingered += count
         if client.pointee.lingered > Worker.lingerBytes { return closeClient(slot, .reset) }
-        engine.receive(slot, limit: Scratch.capacity)
+        engine.receive(slot, limit: ScratchBuffer.capacity)
     }
 
-    mutating func clientEnded(_ slot: Slot) {
+    mutating func clientEnded(_ slot: ConnectionSlot) {
         let client = clients[slot]
         client.pointee.session.clientEnded = true
         switch client.pointee.state {
@@ -92,7 +92,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    mutating func clientLost(_ slot: Slot) {
+    mutating func clientLost(_ slot: ConnectionSlot) {
         let client = clients[slot]
         switch client.pointee.state {
         case .introducing: introductionEnded(slot)
@@ -105,7 +105,7 @@ extension Worker where E: ~Copyable {
 
     /// Handles a FIN from a client that is still waiting for its response. TCP does not show whether the client is
     /// still reading, and most such clients are gone, so the request is aborted unless half-close is allowed.
-    mutating func clientLeft(_ slot: Slot) {
+    mutating func clientLeft(_ slot: ConnectionSlot) {
         let client = clients[slot]
         guard let request = request(on: client), !request.pointee.exchange.isTunnel,
             !tables.current.pointee.clients.mayHalfClose
@@ -113,7 +113,7 @@ extension Worker where E: ~Copyable {
         report(.clientLost, request)
     }
 
-    mutating func closeClient(_ slot: Slot, _ manner: CloseManner) {
+    mutating func closeClient(_ slot: ConnectionSlot, _ manner: CloseMode) {
         let client = clients[slot]
         assertInvariant(client.pointee.request == .none, "the request must end before its connection")
         withdraw(slot)
@@ -122,7 +122,7 @@ extension Worker where E: ~Copyable {
         engine.close(slot, manner)
     }
 
-    mutating func clientClosed(_ slot: Slot) {
+    mutating func clientClosed(_ slot: ConnectionSlot) {
         timers.cancel(slot)
         if clients[slot].pointee.longHead.base != nil { keptRequests.giveBack(&clients[slot].pointee.longHead) }
         noteAnswered(clients[slot])

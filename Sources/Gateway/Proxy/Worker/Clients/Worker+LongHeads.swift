@@ -5,11 +5,11 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Appends `bytes` to the long request head in `client.longHead`, and parses the head once it is complete.
     mutating func collectHead(
-        _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         let limits = tables.current.pointee.clients.head
         guard keptRequests.collect(bytes, in: &client.pointee.longHead, limits) else {
-            return engine.receive(slot, limit: Scratch.headCapacity)
+            return engine.receive(slot, limit: ScratchBuffer.headCapacity)
         }
         var held = client.pointee.longHead
         client.pointee.longHead = .none
@@ -20,11 +20,11 @@ extension Worker where E: ~Copyable {
 
     /// Appends `bytes` to the long response head in `connection.longHead`, and parses the head once it is complete.
     mutating func collectHead(
-        _ slot: Slot, _ upstream: UnsafeMutablePointer<UpstreamConnection>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ upstream: UnsafeMutablePointer<BackendConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         let limits = tables.current.pointee.clients.responseHead
         guard keptRequests.collect(bytes, in: &upstream.pointee.longHead, limits) else {
-            return engine.receive(slot, limit: Scratch.headCapacity)
+            return engine.receive(slot, limit: ScratchBuffer.headCapacity)
         }
         var held = upstream.pointee.longHead
         upstream.pointee.longHead = .none
@@ -55,7 +55,7 @@ extension BufferPool {
     ///
     /// - Returns: True if the head should be parsed now, because it is complete or exceeds the limit.
     mutating func collect(
-        _ bytes: UnsafeMutableRawBufferPointer, in held: inout HeldBytes, _ limits: HeadLimits
+        _ bytes: UnsafeMutableRawBufferPointer, in held: inout PooledBuffer, _ limits: HeadLimits
     ) -> Bool {
         let isFirst = held.base == nil
         if isFirst { held = takeLong() }
@@ -68,12 +68,12 @@ extension BufferPool {
 
     private static func hasEmptyLine(_ bytes: RawSpan, from start: Int) -> Bool {
         var position = start
-        while let lineFeed = Scan.lineFeed(bytes, from: position, to: bytes.byteCount) {
+        while let lineFeed = ByteScanner.lineFeed(bytes, from: position, to: bytes.byteCount) {
             position = lineFeed + 1
             guard position < bytes.byteCount else { return false }
-            let next = Scan.byte(bytes, position)
+            let next = ByteScanner.byte(bytes, position)
             if next == .lineFeed { return true }
-            if next == .carriageReturn, position + 1 < bytes.byteCount, Scan.byte(bytes, position + 1) == .lineFeed {
+            if next == .carriageReturn, position + 1 < bytes.byteCount, ByteScanner.byte(bytes, position + 1) == .lineFeed {
                 return true
             }
         }

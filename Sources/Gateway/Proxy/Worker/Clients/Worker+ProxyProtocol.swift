@@ -5,13 +5,13 @@ import Posix
 extension Worker where E: ~Copyable {
     // MARK: - From proxies
 
-    mutating func awaitIntroduction(_ slot: Slot) {
+    mutating func awaitIntroduction(_ slot: ConnectionSlot) {
         setTimer(.introduction, slot, clientTimeouts.requestHead)
-        engine.receive(slot, limit: Scratch.headCapacity)
+        engine.receive(slot, limit: ScratchBuffer.headCapacity)
     }
 
     mutating func readIntroduction(
-        _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         let source = UnsafeRawBufferPointer(bytes)
         switch ProxyHeaderParser.parse(source.bytes) {
@@ -29,7 +29,7 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func serveIntroduced(
-        _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ named: SocketAddress?
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ named: SocketAddress?
     ) {
         if let named { client.pointee.peer = named }
         guard countPeer(of: &client.pointee) else {
@@ -49,23 +49,23 @@ extension Worker where E: ~Copyable {
 
     /// Handles a connection that ends before its PROXY header is complete. If nothing was sent, it is a load balancer's
     /// TCP health check and not an error.
-    mutating func introductionEnded(_ slot: Slot) {
+    mutating func introductionEnded(_ slot: ConnectionSlot) {
         if clients[slot].pointee.receivedBytes == 0 { return closeClient(slot, .orderly) }
         refuseIntroduction(.aborted, slot)
     }
 
-    mutating func refuseIntroduction(_ fault: ProxyHeaderFault, _ slot: Slot) {
+    mutating func refuseIntroduction(_ fault: ProxyHeaderError, _ slot: ConnectionSlot) {
         note(fault, from: clients[slot].pointee.peer)
         closeClient(slot, .reset)
     }
 
-    mutating func refuseIntroduction(_ fault: ProxyHeaderFault, _ descriptor: Int32, from peer: SocketAddress) {
+    mutating func refuseIntroduction(_ fault: ProxyHeaderError, _ descriptor: Int32, from peer: SocketAddress) {
         note(fault, from: peer)
         Socket.resetWhenClosed(descriptor)
         close(descriptor)
     }
 
-    private mutating func note(_ fault: ProxyHeaderFault, from peer: SocketAddress) {
+    private mutating func note(_ fault: ProxyHeaderError, from peer: SocketAddress) {
         counters.pointee.introductions.refused[fault].pointee.increase()
         guard let others = introductionPace.next(at: now) else { return }
         Log.info(
@@ -76,7 +76,7 @@ extension Worker where E: ~Copyable {
 
     /// Sends the PROXY header on a new backend connection if the upstream requires one. On a TLS connection, the TLS
     /// layer has already sent it. Returns false if the header cannot be sent at once.
-    mutating func introduce(_ request: UnsafeMutablePointer<Request>, to slot: Slot) -> Bool {
+    mutating func introduce(_ request: UnsafeMutablePointer<Request>, to slot: ConnectionSlot) -> Bool {
         let upstream = upstreams[slot]
         if upstream.pointee.security != nil { return true }
         let header = introduction(of: request)

@@ -2,7 +2,7 @@ import Posix
 
 /// The start of a request: parses the head, matches a route, identifies the client and runs the route's steps.
 extension Worker where E: ~Copyable {
-    mutating func clientReceived(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
+    mutating func clientReceived(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
         let client = clients[slot]
         counters.pointee.bytesReceived.increase(by: UInt64(bytes.count))
         if let request = request(on: client) {
@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
     }
 
     mutating func readRequestHead(
-        _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
+        _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>, _ bytes: UnsafeMutableRawBufferPointer
     ) {
         switch RequestParser.parse(
             bytes, fields: fields, progress: &client.pointee.parse, limits: tables.current.pointee.clients.head)
@@ -36,9 +36,9 @@ extension Worker where E: ~Copyable {
             if client.pointee.isStream { head.traits.version = .http2 }
             // A head can be long without having gone through `collectLongHead`, because one receive can deliver more
             // than the engine buffers.
-            if head.byteCount > Scratch.unreadCapacity { growHeadBuffer(for: head.byteCount) }
+            if head.byteCount > ScratchBuffer.unreadCapacity { growHeadBuffer(for: head.byteCount) }
             begin(head, slot, client, bytes)
-        case .incomplete where bytes.count < Scratch.unreadCapacity:
+        case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
             // The timeout runs from the first byte of the head. If each byte restarted it, a client could keep a head
             // open forever.
             if client.pointee.timer != .requestHead { setTimer(.requestHead, slot, clientTimeouts.requestHead) }
@@ -51,7 +51,7 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    private mutating func refuse(_ fault: HTTPFault, _ slot: Slot, _ bytes: UnsafeRawBufferPointer) {
+    private mutating func refuse(_ fault: HTTPError, _ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
         counters.pointee.requests.increase()
         let request = beginRequest(.ofUnreadHead, on: slot, clients[slot])
         if accessLog.isOn { request.pointee.logEntry = accessLog.beginRefused(bytes, now: now) }
@@ -60,7 +60,7 @@ extension Worker where E: ~Copyable {
     }
 
     private mutating func begin(
-        _ head: RequestHead, _ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>,
+        _ head: RequestHead, _ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>,
         _ bytes: UnsafeMutableRawBufferPointer
     ) {
         counters.pointee.requests.increase()
@@ -106,7 +106,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     mutating func takeRoute(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        rest: UnsafeMutableRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace,
+        rest: UnsafeMutableRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace,
         _ plan: UnsafePointer<RoutePlan>?, earlyRefusal: ExchangeEvent? = nil
     ) {
         var actions = ExchangeActions.connect
@@ -169,17 +169,17 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private func identify(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
-    ) -> ForwardedField? {
+    ) -> ClientAddressField? {
         let settings = tables.current.pointee.clients
         let peer = clients[request.pointee.client].pointee.peer.ip
         guard let field = settings.trustedField(of: peer) else { return nil }
         if isDesk {
             // The requesting node has already resolved the client's address. Its X-Forwarded-For may start with
             // anything that the client wrote, so use X-Real-IP.
-            request.pointee.address = ClientAddress.realIP(bytes, fields, count: head.fieldCount) ?? peer
+            request.pointee.address = ClientAddressResolver.realIP(bytes, fields, count: head.fieldCount) ?? peer
             return field
         }
-        request.pointee.address = ClientAddress.find(
+        request.pointee.address = ClientAddressResolver.find(
             from: peer, bytes, fields, count: head.fieldCount, in: field, trusted: settings.trustedProxies)
         return field
     }
@@ -189,7 +189,7 @@ extension Worker where E: ~Copyable {
     @inline(__always)
     private mutating func refusal(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ForwardedField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
+        _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
     ) -> ExchangeEvent? {
         let settings = tables.current.pointee.clients
         let client = clients[request.pointee.client]
@@ -218,7 +218,7 @@ extension Worker where E: ~Copyable {
     /// if the head is too long.
     private mutating func keepHead(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ForwardedField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
+        _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>?
     ) -> Bool {
         guard let route = request.pointee.route else { return true }
         let client = clients[request.pointee.client]
@@ -245,7 +245,7 @@ extension Worker where E: ~Copyable {
         if head.host.isEmpty { return .invalidRequest(.missingHost) }
         var output = answerLines
         let port = clients[request.pointee.client].pointee.redirectPort
-        SecureLocation.write(head, of: bytes, port: port, to: &output)
+        HTTPSRedirectLocation.write(head, of: bytes, port: port, to: &output)
         return keep(output, request, for: .movedToHTTPS)
     }
 

@@ -4,19 +4,19 @@ import Posix
 extension Worker where E: ~Copyable {
     /// Sends the 101 response head and any bytes that followed it, and starts relaying in both directions.
     mutating func startTunnel(
-        _ upstream: Slot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
+        _ upstream: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         upstreams[upstream].pointee.timer = .none
         request.pointee.deadline = .distantFuture
         request.pointee.logEntry?.pointee.isComplete = true
         // If the backend switched protocols before reading the whole request, relay its output, but do not read from
         // the client until the request has been sent.
-        if engine.unsentBytes(upstream) == 0 { engine.receive(request.pointee.client, limit: Scratch.capacity) }
+        if engine.unsentBytes(upstream) == 0 { engine.receive(request.pointee.client, limit: ScratchBuffer.capacity) }
         tunnelToClient(upstream, request, bytes)
     }
 
     mutating func tunnelToClient(
-        _ upstream: Slot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
+        _ upstream: ConnectionSlot, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer
     ) {
         request.pointee.logEntry?.pointee.bytes += UInt64(bytes.count)
         switch send(bytes, to: request) {
@@ -26,9 +26,9 @@ extension Worker where E: ~Copyable {
         }
     }
 
-    mutating func continueTunnel(_ upstream: Slot, _ request: UnsafeMutablePointer<Request>) {
+    mutating func continueTunnel(_ upstream: ConnectionSlot, _ request: UnsafeMutablePointer<Request>) {
         setTimer(.tunnel, request, clientTimeouts.tunnel)
-        engine.receive(upstream, limit: Scratch.capacity)
+        engine.receive(upstream, limit: ScratchBuffer.capacity)
     }
 
     mutating func tunnelToUpstream(_ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer) {
@@ -36,7 +36,7 @@ extension Worker where E: ~Copyable {
         switch engine.send(upstream, bytes) {
         case .done:
             if request.pointee.timer == .tunnel { setTimer(.tunnel, request, clientTimeouts.tunnel) }
-            engine.receive(request.pointee.client, limit: Scratch.capacity)
+            engine.receive(request.pointee.client, limit: ScratchBuffer.capacity)
         case .pending: break
         case .failed: report(.upstreamLost(.possible), request)
         }

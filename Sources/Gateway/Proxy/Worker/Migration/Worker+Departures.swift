@@ -12,10 +12,10 @@ extension Worker where E: ~Copyable {
         isDeparting = false
         var requests = 0
         for index in clients.touchedSlots {
-            let client = clients[Slot(index)]
+            let client = clients[ConnectionSlot(index)]
             client.pointee.isAwaited = false
-            guard client.pointee.isServed, belongs(Slot(index), to: departing) else { continue }
-            if !client.pointee.isPortable { endAfterResponse(Slot(index), client) }
+            guard client.pointee.isServed, belongs(ConnectionSlot(index), to: departing) else { continue }
+            if !client.pointee.isPortable { endAfterResponse(ConnectionSlot(index), client) }
             guard let request = request(on: client), !request.pointee.exchange.isTunnel else { continue }
             client.pointee.isAwaited = true
             requests += 1
@@ -30,7 +30,7 @@ extension Worker where E: ~Copyable {
         departure = departing
         isDeparting = true
         for index in clients.touchedSlots {
-            let (slot, client) = (Slot(index), clients[Slot(index)])
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isServed, belongs(slot, to: departing) else { continue }
             if let request = request(on: client), request.pointee.exchange.isTunnel {
                 if !departing.areForNewProcess { report(.timeout(.tunnel), request) }
@@ -58,7 +58,7 @@ extension Worker where E: ~Copyable {
         // A connection that the kernel accepted just before its listener closed has missed the departure.
         if let departure, departure.areForNewProcess { depart(departure) }
         for index in clients.touchedSlots {
-            let (slot, client) = (Slot(index), clients[Slot(index)])
+            let (slot, client) = (ConnectionSlot(index), clients[ConnectionSlot(index)])
             guard client.pointee.isServed, client.pointee.request == .none else { continue }
             let leavesAfterSend = isDeparting && client.pointee.isPortable && client.pointee.afterSend == .nextRequest
             if !leavesAfterSend { endSoon(slot, client) }
@@ -74,7 +74,7 @@ extension Worker where E: ~Copyable {
     /// progress.
     ///
     /// - Returns: True if the connection is leaving, so that no further request may be read from it.
-    mutating func isLeaving(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+    mutating func isLeaving(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
         noteAnswered(client)
         guard isDeparting, client.pointee.isPortable, let departure, belongs(slot, to: departure) else { return false }
         letGo(slot, client)
@@ -87,7 +87,7 @@ extension Worker where E: ~Copyable {
         departure?.answered()
     }
 
-    private mutating func letGo(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    private mutating func letGo(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         engine.settle(slot)
         if engine.unsentBytes(slot) > 0 {
             client.pointee.afterSend = .nextRequest
@@ -102,17 +102,17 @@ extension Worker where E: ~Copyable {
 
     mutating func abandon(_ addresses: Set<IPAddress>) {
         for index in clients.touchedSlots {
-            let slot = Slot(index)
+            let slot = ConnectionSlot(index)
             // HTTP/2 streams are skipped, because they end with their connection.
             guard clients[slot].pointee.isServed, !clients[slot].pointee.isStream,
                 let own = engine.localAddress(slot), addresses.contains(own.ip)
             else { continue }
-            RepairedSocket.abandon(engine.descriptor(slot))
+            TCPRepairSocket.abandon(engine.descriptor(slot))
             clientLost(slot)
         }
     }
 
-    mutating func detached(_ slot: Slot) {
+    mutating func detached(_ slot: ConnectionSlot) {
         let socket = engine.takeDetached(slot)
         if let departure {
             departure.add(socket)
@@ -132,13 +132,13 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    private func belongs(_ slot: Slot, to departing: DepartingConnections) -> Bool {
+    private func belongs(_ slot: ConnectionSlot, to departing: DepartingConnections) -> Bool {
         if departing.areForNewProcess { return true }
         return engine.localAddress(slot).map { departing.addresses.contains($0.ip) } ?? false
     }
 
     /// Continues serving connections that have migrated here, or that return after a canceled migration.
-    mutating func takeIn(_ connections: [ArrivingConnection]) {
+    mutating func takeIn(_ connections: [MigratedConnection]) {
         for connection in connections {
             let descriptor = connection.socket.descriptor
             guard let listener = listeners.listener(onPort: connection.local.port),

@@ -2,15 +2,15 @@ import CLinux
 import Posix
 import VirtualIP
 
-/// The state of a worker's periodic scan that publishes its connections to other nodes (`ConnectionSharing`), so that
-/// they can be rebuilt if this machine dies.
+/// The state of a worker's periodic scan that publishes its connections to other nodes (`ConnectionRecordPublisher`),
+/// so that they can be rebuilt if this machine dies.
 ///
 /// A connection is shared after it has been idle for one to two intervals, not after every request, so the cost does
 /// not depend on the request rate and short connections cost nothing. Other nodes need no notice when it becomes busy
 /// again, because the client's sequence numbers reveal that. A connection that is never idle is shared as busy, so that
 /// its client can be reset if this machine dies.
-struct WorkerSharing {
-    let sharing: ConnectionSharing
+struct ConnectionSharingScanner {
+    let sharing: ConnectionRecordPublisher
     private let recordsInInterval: Int
     /// The lowest record ID of this worker. A record ID has the worker's index in its high bits and the slot index in
     /// its low bits.
@@ -21,23 +21,23 @@ struct WorkerSharing {
     var nextLook: Instant
     /// The slot index at which the next scan starts.
     var cursor: UInt32 = 0
-    /// The value of `ConnectionSharing.round` at the start of the current scan.
+    /// The value of `ConnectionRecordPublisher.round` at the start of the current scan.
     private(set) var round: UInt32 = 0
     private(set) var records: [ConnectionRecord] = []
 
-    init(_ sharing: ConnectionSharing, worker: Int, of workers: Int, at now: Instant) {
+    init(_ sharing: ConnectionRecordPublisher, worker: Int, of workers: Int, at now: Instant) {
         self.sharing = sharing
-        recordsInInterval = ConnectionSharing.recordsInInterval(ofEach: workers)
+        recordsInInterval = ConnectionRecordPublisher.recordsInInterval(ofEach: workers)
         firstPlace = UInt32(worker) << Self.slotBits
-        nextLook = now + ConnectionSharing.interval
+        nextLook = now + ConnectionRecordPublisher.interval
         records.reserveCapacity(recordsInInterval)
     }
 
     /// Returns the record ID of a slot, or nil if the slot index does not fit into `slotBits`.
-    func place(_ slot: Slot) -> UInt32? { slot.index >> Self.slotBits == 0 ? firstPlace | slot.index : nil }
+    func place(_ slot: ConnectionSlot) -> UInt32? { slot.index >> Self.slotBits == 0 ? firstPlace | slot.index : nil }
 
     mutating func beginLook(at now: Instant) {
-        nextLook = now + ConnectionSharing.interval
+        nextLook = now + ConnectionRecordPublisher.interval
         round = sharing.round
     }
 
@@ -61,10 +61,10 @@ extension Worker where E: ~Copyable {
         guard sharing?.sharing.isOn == true, departure == nil else { return }
         let slots = clients.touchedSlots
         var index = max(sharing?.cursor ?? 0, slots.lowerBound)
-        let end = min(index + WorkerSharing.slotsInLook, slots.upperBound)
+        let end = min(index + ConnectionSharingScanner.slotsInLook, slots.upperBound)
         while index < end, sharing?.isFull == false {
-            let client = clients[Slot(index)]
-            if client.pointee.state == .open, client.pointee.isPortable { lookAt(Slot(index), client) }
+            let client = clients[ConnectionSlot(index)]
+            if client.pointee.state == .open, client.pointee.isPortable { lookAt(ConnectionSlot(index), client) }
             index += 1
         }
         sharing?.cursor = index < slots.upperBound ? index : slots.lowerBound
@@ -72,7 +72,7 @@ extension Worker where E: ~Copyable {
     }
 
     @inline(__always)
-    private mutating func lookAt(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    private mutating func lookAt(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         let isDue = client.pointee.shared.renewAt <= now || client.pointee.shared.round != sharing?.round
         guard isDue || client.pointee.shared.requestBegan != client.pointee.latestRequest else { return }
         if client.pointee.isBetweenRequests, shareAtRest(slot, client) { return }
@@ -83,7 +83,7 @@ extension Worker where E: ~Copyable {
     /// still be waiting in a send batch.
     ///
     /// - Returns: False if the connection is not idle.
-    private mutating func shareAtRest(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
+    private mutating func shareAtRest(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) -> Bool {
         guard client.pointee.shared.restBegan == client.pointee.latestRequest else {
             client.pointee.shared.restBegan = client.pointee.latestRequest
             return false
@@ -96,7 +96,7 @@ extension Worker where E: ~Copyable {
             var rest = clinux_tcp_rest()
             guard clinux_tcp_is_at_rest(descriptor, &rest) else { return false }
             if !client.pointee.shared.isKnown {
-                guard let position = SharedPosition(of: descriptor, rest) else { return false }
+                guard let position = SharedConnectionState(of: descriptor, rest) else { return false }
                 client.pointee.shared = position
                 client.pointee.shared.restBegan = client.pointee.latestRequest
             }
@@ -108,7 +108,7 @@ extension Worker where E: ~Copyable {
     }
 
     /// Shares only the addresses of a busy connection, and only if an earlier scan has seen it too.
-    private mutating func shareBusy(_ slot: Slot, _ client: UnsafeMutablePointer<ClientConnection>) {
+    private mutating func shareBusy(_ slot: ConnectionSlot, _ client: UnsafeMutablePointer<ClientConnection>) {
         guard client.pointee.shared.wasBusy else {
             client.pointee.shared.wasBusy = true
             return
@@ -122,12 +122,12 @@ extension Worker where E: ~Copyable {
     }
 
     private func noteShared(_ client: UnsafeMutablePointer<ClientConnection>) {
-        client.pointee.shared.renewAt = now + ConnectionSharing.renewal
+        client.pointee.shared.renewAt = now + ConnectionRecordPublisher.renewal
         client.pointee.shared.round = sharing?.round ?? 0
     }
 
     /// Returns the connection's local address if connections to that address are shared, and otherwise nil.
-    private func sharedAddress(_ slot: Slot) -> SocketAddress? {
+    private func sharedAddress(_ slot: ConnectionSlot) -> SocketAddress? {
         guard let local = engine.localAddress(slot), sharing?.sharing.shares(local.ip) == true else { return nil }
         return local
     }

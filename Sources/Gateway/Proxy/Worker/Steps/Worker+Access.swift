@@ -4,8 +4,8 @@ import TLS
 
 /// The authentication step: identifies the consumer and checks that the route admits it.
 extension Worker where E: ~Copyable {
-    private enum Finding {
-        case consumer(UnsafePointer<KnownConsumer>)
+    private enum AuthenticationResult {
+        case consumer(UnsafePointer<CompiledConsumer>)
         case nobody
         case impostor
         /// The forward-auth server denied the request with a 403.
@@ -42,7 +42,7 @@ extension Worker where E: ~Copyable {
     ) -> ExchangeEvent? {
         let method = request.pointee.exchange.request.method
         guard let place = access.forward?.pointee.signIn, let facts = request.pointee.knownFacts,
-            method == .get || method == .head, AnswerForm.accepted(inHead: bytes) == .html
+            method == .get || method == .head, LocalResponseFormat.accepted(inHead: bytes) == .html
         else { return nil }
         var output = answerLines
         output.write("Location: ")
@@ -62,7 +62,7 @@ extension Worker where E: ~Copyable {
     private mutating func find(
         _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
-    ) -> Finding {
+    ) -> AuthenticationResult {
         guard let table = request.pointee.table else { return .nobody }
         if let token = request.pointee.token { return .consumer(token._withUnsafeGuaranteedRef { $0.consumer }) }
         switch request.pointee.forwardVerdict {
@@ -73,7 +73,7 @@ extension Worker where E: ~Copyable {
         }
         var verdict = request.pointee.credentialVerdict
         request.pointee.credentialVerdict = .unknown
-        var failure = Finding.nobody
+        var failure = AuthenticationResult.nobody
         if !access.issuers.isEmpty, let shown = access.token(in: head, bytes, fields) {
             if let known = knownTokens.find(shown.text, at: now), access.believes(known.epoch) {
                 return use(known.token, request, field: shown.field)
@@ -101,7 +101,7 @@ extension Worker where E: ~Copyable {
 
     private func use(
         _ token: Unmanaged<VerifiedToken>, _ request: UnsafeMutablePointer<Request>, field: Int
-    ) -> Finding {
+    ) -> AuthenticationResult {
         fields.drop(field)
         request.pointee.token = token.retain()
         return .consumer(token._withUnsafeGuaranteedRef { $0.consumer })
@@ -116,8 +116,8 @@ extension Worker where E: ~Copyable {
     private mutating func verify(
         _ shown: (field: Int, text: UnsafeRawBufferPointer), _ access: AccessRules,
         _ request: UnsafeMutablePointer<Request>, _ verdict: inout CredentialVerdict
-    ) -> Finding {
-        guard let token = SignedToken(shown.text) else { return .impostor }
+    ) -> AuthenticationResult {
+        guard let token = JWT(shown.text) else { return .impostor }
         let time = WallTime.now()
         if let asked = request.pointee.askedIssuer.take(), verdict != .unknown {
             request.pointee.issuersPassed = asked + 1
@@ -145,7 +145,7 @@ extension Worker where E: ~Copyable {
             request.pointee.askedIssuer = UInt8(ignorant)
             return .waits
         }
-        request.pointee.wait = Request.Wait()
+        request.pointee.wait = Request.WaitState()
         return .unverifiable
     }
 
@@ -155,10 +155,10 @@ extension Worker where E: ~Copyable {
     private mutating func checkPassword(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
         _ consumers: ConsumerIndex, _ verdict: CredentialVerdict
-    ) -> Finding {
+    ) -> AuthenticationResult {
         let half = linesBuffer.count / 2
         let room = UnsafeMutableRawBufferPointer(rebasing: linesBuffer[..<half])
-        guard let shown = ShownPassword(in: head, bytes, fields, decodedInto: room) else { return .nobody }
+        guard let shown = BasicCredentials(in: head, bytes, fields, decodedInto: room) else { return .nobody }
         let consumer = consumers.consumer(named: shown.name)
         let hash = consumer?.pointee.passwordDigest ?? SecretDigest(of: UnsafeRawBufferPointer.empty)
         let digest = knownPasswords.digest(
@@ -176,7 +176,7 @@ extension Worker where E: ~Copyable {
                 digest: digest, password: Array(shown.password), hash: text.isEmpty ? nil : PasswordHash(text: text),
                 client: request.pointee.address)
             if passwords.ask(check, for: beginPause(request)) { return .waits }
-            request.pointee.wait = Request.Wait()
+            request.pointee.wait = Request.WaitState()
             return .unverifiable
         }
     }

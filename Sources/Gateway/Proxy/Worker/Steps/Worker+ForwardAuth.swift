@@ -6,7 +6,7 @@ extension Worker where E: ~Copyable {
     /// Starts the forward-auth subrequest and suspends the request. Returns false if the subrequest cannot be started.
     @inline(never)
     mutating func ask(
-        _ forward: ForwardRules, _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ forward: ForwardAuthRules, _ access: AccessRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
         _ bytes: UnsafeRawBufferPointer
     ) -> Bool {
         guard let table = request.pointee.table, let facts = request.pointee.knownFacts, forward.target >= 0 else {
@@ -29,31 +29,31 @@ extension Worker where E: ~Copyable {
         return true
     }
 
-    mutating func questionConnected(_ slot: Slot) {
+    mutating func questionConnected(_ slot: ConnectionSlot) {
         let upstream = upstreams[slot]
         upstream.pointee.beginExchange(.asking)
-        setTimer(.responseHead, upstream: slot, ForwardRules.patience)
-        engine.receive(slot, limit: Scratch.headCapacity)
+        setTimer(.responseHead, upstream: slot, ForwardAuthRules.patience)
+        engine.receive(slot, limit: ScratchBuffer.headCapacity)
         // The engine buffers whatever the kernel does not accept at once, so the subrequest can be released afterwards.
         _ = engine.send(slot, upstream.pointee.longHead.bytes)
         keptRequests.giveBack(&upstream.pointee.longHead)
     }
 
     /// Parses the forward-auth response head and acts on its status. The body is ignored.
-    mutating func questionAnswered(_ slot: Slot, _ bytes: UnsafeMutableRawBufferPointer) {
+    mutating func questionAnswered(_ slot: ConnectionSlot, _ bytes: UnsafeMutableRawBufferPointer) {
         let (upstream, source) = (upstreams[slot], UnsafeRawBufferPointer(bytes))
         let limits = tables.current.pointee.clients.responseHead
         switch ResponseParser.parse(
             source, to: .get, fields: fields, progress: &upstream.pointee.parse, limits: limits)
         {
-        case .incomplete where bytes.count < Scratch.unreadCapacity:
+        case .incomplete where bytes.count < ScratchBuffer.unreadCapacity:
             engine.unread(slot, source)
             engine.receiveMore(slot)
         case .incomplete, .invalid: endQuestion(slot, .unverifiable)
         case .complete(let head) where head.traits.isInterim:
             upstream.pointee.parse = ParseProgress()
             let rest = UnsafeMutableRawBufferPointer(rebasing: bytes[head.byteCount...])
-            if rest.isEmpty { engine.receive(slot, limit: Scratch.headCapacity) } else { questionAnswered(slot, rest) }
+            if rest.isEmpty { engine.receive(slot, limit: ScratchBuffer.headCapacity) } else { questionAnswered(slot, rest) }
         case .complete(let head):
             switch head.traits.status {
             case 200..<300:
@@ -68,8 +68,8 @@ extension Worker where E: ~Copyable {
 
     private func identity(
         _ head: ResponseHead, _ source: UnsafeRawBufferPointer,
-        toldTo upstream: UnsafeMutablePointer<UpstreamConnection>
-    ) -> TokenIdentity? {
+        toldTo upstream: UnsafeMutablePointer<BackendConnection>
+    ) -> AuthenticatedIdentity? {
         let request = requests[upstream.pointee.request]
         guard request.pointee.wait.pause == upstream.pointee.question, request.pointee.client != .none,
             let forward = request.pointee.plan?.pointee.access?.pointee.forward
@@ -80,9 +80,9 @@ extension Worker where E: ~Copyable {
     /// Closes the forward-auth connection and resumes the request with `verdict`.
     ///
     /// - Parameter identity: The authenticated identity. Pass it only for an admitted request that has not ended.
-    mutating func endQuestion(_ slot: Slot, _ verdict: ForwardVerdict, _ identity: TokenIdentity? = nil) {
+    mutating func endQuestion(_ slot: ConnectionSlot, _ verdict: ForwardAuthVerdict, _ identity: AuthenticatedIdentity? = nil) {
         let upstream = upstreams[slot]
-        let paused = PausedRequest(
+        let paused = SuspendedRequest(
             worker: index, request: upstream.pointee.request, number: upstream.pointee.question)
         closeUpstream(slot)
         if let identity {

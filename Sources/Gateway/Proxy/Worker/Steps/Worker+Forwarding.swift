@@ -4,7 +4,7 @@ import Posix
 extension Worker where E: ~Copyable {
     @inline(__always)
     func forwardingContext(
-        _ request: UnsafeMutablePointer<Request>, _ trustedField: ForwardedField?, backend: SocketAddress
+        _ request: UnsafeMutablePointer<Request>, _ trustedField: ClientAddressField?, backend: SocketAddress
     ) -> ForwardingContext {
         let client = clients[request.pointee.client]
         var context = ForwardingContext(
@@ -26,7 +26,7 @@ extension Worker where E: ~Copyable {
     /// and `linesBuffer`.
     func backendHeaders(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ForwardedField?, _ trace: RequestTrace
+        _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> BackendHeaders {
         let backend = request.pointee.route?.pointee.backends.first?.address
         let context = forwardingContext(
@@ -38,15 +38,15 @@ extension Worker where E: ~Copyable {
     /// Whether the client used HTTPS, either to the gateway or to a trusted proxy in front of it.
     func isHTTPS(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ForwardedField?
+        _ trustedField: ClientAddressField?
     ) -> Bool {
         if clients[request.pointee.client].pointee.isSecure { return true }
         guard let trustedField else { return false }
         let trusted = tables.current.pointee.clients.trustedProxies
-        if ClientAddress.isHTTPS(bytes, fields, count: head.fieldCount, in: trustedField, trusted: trusted) {
+        if ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: trustedField, trusted: trusted) {
             return true
         }
         // A peer node passes on both Forwarded and X-Forwarded-Proto, and its own trusted proxies may use either.
-        return isDesk && ClientAddress.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
+        return isDesk && ClientAddressResolver.isHTTPS(bytes, fields, count: head.fieldCount, in: .forwarded, trusted: trusted)
     }
 }

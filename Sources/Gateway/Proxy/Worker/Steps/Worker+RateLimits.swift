@@ -9,8 +9,8 @@ extension Worker where E: ~Copyable {
     /// - Returns: The rejection, or nil if the request is admitted or suspended.
     @inline(never)
     mutating func takeLimits(
-        _ limits: LimitRules, upTo end: Int, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
+        _ limits: RateLimitRules, upTo end: Int, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> ExchangeEvent? {
         while Int(request.pointee.limitsPassed) < end {
             let rule = limits.rules[Int(request.pointee.limitsPassed)]
@@ -33,9 +33,9 @@ extension Worker where E: ~Copyable {
                 return keep(output, request, for: .rateLimited)
             case .unknown:
                 guard let settings = rule.settings else { break }
-                let ask = LimitAsk(key: key, settings: settings, waiter: beginPause(request))
+                let ask = PendingRateLimitCheck(key: key, settings: settings, waiter: beginPause(request))
                 if options.limiter.ask(ask) { return nil }
-                request.pointee.wait = Request.Wait()
+                request.pointee.wait = Request.WaitState()
             }
             request.pointee.limitsPassed += 1
         }
@@ -46,8 +46,8 @@ extension Worker where E: ~Copyable {
     /// `headBuffer` is next written.
     @inline(__always)
     private func countedHeader(
-        _ rule: LimitRule, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
+        _ rule: RateLimitRule, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) -> UnsafeRawBufferPointer? {
         guard let name = rule.headerName else { return nil }
         // So far only authentication has dropped a field. The backend does not get that credential, but the gateway has
@@ -66,8 +66,8 @@ extension Worker where E: ~Copyable {
 
     @inline(__always)
     private mutating func decide(
-        _ rule: LimitRule, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
-    ) -> LimitDecision {
+        _ rule: RateLimitRule, _ key: UInt64, _ request: UnsafeMutablePointer<Request>
+    ) -> RateLimitDecision {
         if rule.concurrent > 0 {
             guard limits.enter(key, limit: rule.concurrent, at: now) else { return .refused(.zero) }
             request.pointee.countedKey = key
@@ -82,8 +82,8 @@ extension Worker where E: ~Copyable {
     /// Refunds the rate limits that the request has already passed, so that a request rejected by one limit does not
     /// count against the others.
     private func giveBack(
-        _ limits: LimitRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
-        _ bytes: UnsafeRawBufferPointer, _ trustedField: ForwardedField?, _ trace: RequestTrace
+        _ limits: RateLimitRules, _ head: RequestHead, _ request: UnsafeMutablePointer<Request>,
+        _ bytes: UnsafeRawBufferPointer, _ trustedField: ClientAddressField?, _ trace: RequestTrace
     ) {
         for rule in limits.rules[..<Int(request.pointee.limitsPassed)] where !rule.isDryRun {
             guard let settings = rule.settings else { continue }
@@ -94,10 +94,10 @@ extension Worker where E: ~Copyable {
     }
 
     private func note(
-        _ rule: LimitRule, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
+        _ rule: RateLimitRule, _ key: UInt64, requests: Float, refused: Float, _ header: UnsafeRawBufferPointer?,
         _ request: UnsafeMutablePointer<Request>
     ) {
-        var output = HeadOutput(linesBuffer)
+        var output = HeadWriter(linesBuffer)
         rule.writeSubject(header: header, from: request.pointee.address, request.pointee.consumer, to: &output)
         let subject = UnsafeRawBufferPointer(rebasing: linesBuffer[..<(output.count ?? 0)])
         options.limiter.busy.note(key, requests: requests, refused: refused, subject)

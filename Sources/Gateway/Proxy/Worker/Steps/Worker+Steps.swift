@@ -9,7 +9,7 @@ extension Worker where E: ~Copyable {
     @inline(never)
     mutating func beginSteps(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trace: RequestTrace, _ trustedField: ForwardedField?, _ plan: UnsafePointer<RoutePlan>
+        _ trace: RequestTrace, _ trustedField: ClientAddressField?, _ plan: UnsafePointer<RoutePlan>
     ) -> Bool {
         if let split = plan.pointee.split {
             request.pointee.target = split.pointee.target(for: request.pointee.address)
@@ -18,7 +18,7 @@ extension Worker where E: ~Copyable {
             request.pointee.coding = compression.pointee.coding(for: head, of: bytes, fields)
         }
         guard !plan.pointee.features.isDisjoint(with: [.facts, .rewrite]) else { return true }
-        let count = RequestFacts.write(
+        let count = RequestVariables.write(
             head, of: bytes, fields, trace, segments: plan.pointee.segments, client: request.pointee.address,
             isSecure: isHTTPS(head, request, bytes, trustedField),
             areTextsWanted: plan.pointee.features.contains(.facts), into: headBuffer)
@@ -34,7 +34,7 @@ extension Worker where E: ~Copyable {
     @inline(never)
     mutating func takeSteps(
         _ head: RequestHead, _ request: UnsafeMutablePointer<Request>, _ bytes: UnsafeRawBufferPointer,
-        _ trustedField: ForwardedField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>
+        _ trustedField: ClientAddressField?, _ trace: RequestTrace, _ plan: UnsafePointer<RoutePlan>
     ) -> ExchangeEvent? {
         if let addresses = plan.pointee.addresses, !addresses.pointee.admit(request.pointee.address) {
             return .answered(.addressRefused)
@@ -45,8 +45,8 @@ extension Worker where E: ~Copyable {
             }
             if request.pointee.wait.pause != 0 { return nil }
         }
-        if let cors = plan.pointee.cors, let method = RequestOrigin.announcedMethod(head, of: bytes, fields) {
-            let origin = RequestOrigin.find(head, of: bytes, fields)
+        if let cors = plan.pointee.cors, let method = CORSRequestFields.announcedMethod(head, of: bytes, fields) {
+            let origin = CORSRequestFields.find(head, of: bytes, fields)
             guard cors.pointee.allow(UnsafeRawBufferPointer(rebasing: bytes[origin.range])) else {
                 return .answered(.originRefused)
             }
@@ -80,8 +80,8 @@ extension Worker where E: ~Copyable {
 
     /// A writer for the extra header lines of a local response. It writes to `headBuffer`, up to the maximum size of
     /// such lines.
-    var answerLines: HeadOutput {
-        HeadOutput(UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<BufferPool.smallCapacity]))
+    var answerLines: HeadWriter {
+        HeadWriter(UnsafeMutableRawBufferPointer(rebasing: headBuffer[..<BufferPool.smallCapacity]))
     }
 
     /// Saves the extra header lines of a local response with the request, and returns the event that sends the
@@ -89,7 +89,7 @@ extension Worker where E: ~Copyable {
     ///
     /// - Parameter lines: A writer obtained from `localResponseFields`.
     mutating func keep(
-        _ lines: HeadOutput, _ request: UnsafeMutablePointer<Request>, for answer: ExchangeAnswer
+        _ lines: HeadWriter, _ request: UnsafeMutablePointer<Request>, for answer: LocalResponse
     ) -> ExchangeEvent {
         guard let count = lines.count else { return .invalidRequest(.targetTooLong) }
         request.pointee.kept = keptRequests.hold(copyOf: UnsafeRawBufferPointer(rebasing: headBuffer[..<count]))
@@ -109,7 +109,7 @@ extension Worker where E: ~Copyable {
             return false
         }
         guard request.pointee.cacheUse == .stale else { return true }
-        var output = HeadOutput(rest)
+        var output = HeadWriter(rest)
         writeValidators(request, to: &output)
         guard let count = output.count else { return false }
         edits.lines.add(UnsafeRawBufferPointer(rebasing: rest[..<count]))
@@ -123,7 +123,7 @@ extension Worker where E: ~Copyable {
         _ head: ResponseHead, _ request: UnsafeMutablePointer<Request>, _ source: UnsafeRawBufferPointer,
         _ plan: UnsafePointer<RoutePlan>
     ) -> UnsafeRawBufferPointer? {
-        var output = HeadOutput(linesBuffer)
+        var output = HeadWriter(linesBuffer)
         let (facts, count) = (request.pointee.knownFacts, head.fieldCount)
         plan.pointee.responseHeaders?.pointee.apply(to: fields, count: count, of: source, facts, into: &output)
         plan.pointee.securityFields?.pointee.write(besides: fields, count: count, of: source, to: &output)
@@ -152,7 +152,7 @@ extension Worker where E: ~Copyable {
     func linesOfOwnAnswer(
         _ request: UnsafeMutablePointer<Request>, _ plan: UnsafePointer<RoutePlan>
     ) -> UnsafeRawBufferPointer {
-        var output = HeadOutput(linesBuffer)
+        var output = HeadWriter(linesBuffer)
         let facts = request.pointee.knownFacts
         plan.pointee.responseHeaders?.pointee.write(facts, ofOwnAnswerTo: &output)
         plan.pointee.securityFields?.pointee.write(besides: fields, count: 0, of: .empty, to: &output)

@@ -1,0 +1,136 @@
+import Glibc
+import Posix
+
+enum AccessLogFormatter {
+    static let maximumBytes = 4096
+
+    /// Formats one log line into `buffer`, which must hold `maxLineBytes`, and returns the bytes of the line.
+    static func write(
+        _ entry: AccessLogEntry, client: IPAddress, duration: Nanoseconds, _ stamp: AccessLogTimestamp,
+        _ content: AccessLogContent, into buffer: UnsafeMutableRawBufferPointer
+    ) -> UnsafeRawBufferPointer {
+        var output = HeadWriter(buffer)
+        switch content.format {
+        case .common: writeCommon(entry, client, stamp, &output)
+        case .combined:
+            writeCommon(entry, client, stamp, &output)
+            output.write(" \"")
+            writeText(entry, entry.referer, &output)
+            output.write("\" \"")
+            writeText(entry, entry.agent, &output)
+            output.write("\"")
+        case .json: writeJSON(entry, client, duration, stamp, content.fields, &output)
+        }
+        switch content.format {
+        case .common, .combined:
+            output.write(.space)
+            if let backend = entry.backend { output.write(backend) } else { output.write("-") }
+            output.write(.space)
+            writeSeconds(duration, &output)
+        case .json: break
+        }
+        output.write(.lineFeed)
+        guard let count = output.count else { preconditionFailure("an entry's strings must fit in a log line") }
+        return UnsafeRawBufferPointer(rebasing: buffer[..<count])
+    }
+
+    private static func writeCommon(
+        _ entry: AccessLogEntry, _ client: IPAddress, _ stamp: AccessLogTimestamp, _ output: inout HeadWriter
+    ) {
+        output.write(client)
+        output.write(" - ")
+        writeText(entry, entry.consumer, &output)
+        output.write(" [")
+        stamp.write(to: &output)
+        output.write("] \"")
+        writeText(entry, entry.line, &output)
+        output.write("\" ")
+        output.write(decimal: UInt64(entry.status))
+        output.write(.space)
+        if entry.bytes > 0 { output.write(decimal: entry.bytes) } else { output.write("-") }
+    }
+
+    /// Writes one string of the entry, or a hyphen if the string is empty, as web servers do in their logs.
+    private static func writeText(_ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter) {
+        if range.isEmpty { output.write("-") } else { output.write(entry.text(range)) }
+    }
+
+    private static func writeJSON(
+        _ entry: AccessLogEntry, _ client: IPAddress, _ duration: Nanoseconds, _ stamp: AccessLogTimestamp,
+        _ fields: [AccessLogField], _ output: inout HeadWriter
+    ) {
+        var separator: StaticString = "{"
+        for field in fields {
+            output.write(separator)
+            separator = ","
+            switch field {
+            case .time:
+                output.write("\"time\":\"")
+                stamp.write(to: &output)
+                output.write("\"")
+            case .client:
+                output.write("\"client\":\"")
+                output.write(client)
+                output.write("\"")
+            case .request: writeJSON("\"request\":\"", entry, entry.line, &output)
+            case .host: writeJSON("\"host\":\"", entry, entry.host, &output)
+            case .status:
+                output.write("\"status\":")
+                output.write(decimal: UInt64(entry.status))
+            case .bytes:
+                output.write("\"bytes\":")
+                output.write(decimal: entry.bytes)
+            case .complete: output.write(entry.isComplete ? "\"complete\":true" : "\"complete\":false")
+            case .seconds:
+                output.write("\"seconds\":")
+                writeSeconds(duration, &output)
+            case .backend: writeBackend(entry.backend, &output)
+            case .hedged: output.write(entry.isHedged ? "\"hedged\":true" : "\"hedged\":false")
+            case .referer: writeJSON("\"referer\":\"", entry, entry.referer, &output)
+            case .userAgent: writeJSON("\"userAgent\":\"", entry, entry.agent, &output)
+            case .requestId: writeJSON("\"requestId\":\"", entry, entry.requestID, &output)
+            case .traceId: writeJSON("\"traceId\":\"", entry, entry.traceID, &output)
+            case .consumer: writeJSON("\"consumer\":\"", entry, entry.consumer, &output)
+            case .reason: writeReason(entry.failure, &output)
+            }
+        }
+        output.write("}")
+    }
+
+    /// Writes one string member of the JSON line. `start` holds the key, the colon and the opening quote.
+    private static func writeJSON(
+        _ start: StaticString, _ entry: AccessLogEntry, _ range: Range<Int>, _ output: inout HeadWriter
+    ) {
+        output.write(start)
+        output.write(entry.text(range))
+        output.write("\"")
+    }
+
+    private static func writeBackend(_ backend: SocketAddress?, _ output: inout HeadWriter) {
+        guard let backend else { return output.write("\"backend\":null") }
+        output.write("\"backend\":\"")
+        output.write(backend)
+        output.write("\"")
+    }
+
+    /// Writes the JSON member `reason`: null for a complete response from a backend, otherwise the failure reason,
+    /// followed by the HTTP error if a message was malformed.
+    private static func writeReason(_ failure: LocalResponse?, _ output: inout HeadWriter) {
+        guard let failure, let reason = failure.failure else { return output.write("\"reason\":null") }
+        output.write("\"reason\":\"")
+        output.write(reason.name)
+        if let fault = failure.fault {
+            output.write(": ")
+            output.write(fault.reason)
+        }
+        output.write("\"")
+    }
+
+    /// Writes the duration in seconds with six decimal places.
+    private static func writeSeconds(_ duration: Nanoseconds, _ output: inout HeadWriter) {
+        let microseconds = duration.count / 1000
+        output.write(decimal: microseconds / 1_000_000)
+        output.write(.period)
+        output.write(decimal: microseconds % 1_000_000, digits: 6)
+    }
+}

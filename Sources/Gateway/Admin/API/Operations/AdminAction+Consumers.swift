@@ -1,0 +1,41 @@
+import Posix
+
+extension AdminAction {
+    static func consumer(_ request: AdminRequest, _ path: PathParameters) throws(Rejection) -> AdminAction {
+        let document =
+            request.body.isEmpty
+            ? ConsumerDocument(groups: nil)
+            : try document(ConsumerDocument.self, in: request, form: "{\"groups\": [\"partners\"]}")
+        let groups = document.groups ?? []
+        guard groups.count <= Consumers.Limit.groups, groups.allSatisfy(Schema<String>.isName) else {
+            throw refused(
+                400, "invalid groups",
+                "use at most \(Consumers.Limit.groups) names of 1 to 64 letters, digits, `-`, `_` or `.`")
+        }
+        return .changeConsumer(try path.consumer(), .put(groups: groups))
+    }
+
+    static func password(_ request: AdminRequest) throws(Rejection) -> String {
+        let password = try document(PasswordDocument.self, in: request, form: "{\"password\": \"…\"}").password
+        let length = PasswordHash.Limit.password
+        guard length.contains(password.unicodeScalars.count),
+            password.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7f })
+        else {
+            throw refused(
+                400, "invalid password",
+                "use \(length.lowerBound) to \(length.upperBound) characters, and no control characters")
+        }
+        return password
+    }
+}
+
+extension AdminAction.PathParameters {
+    func consumer() throws(AdminAction.Rejection) -> String {
+        guard Schema<String>.isName(self["consumer"]) else {
+            throw AdminAction.refused(
+                400, "invalid consumer name",
+                "use 1 to 64 letters, digits, `-`, `_` or `.`, the first a letter or digit")
+        }
+        return self["consumer"]
+    }
+}

@@ -1,0 +1,38 @@
+extension AdminAction {
+    static func prefix(_ request: AdminRequest) throws(Rejection) -> String {
+        let prefix = request.query["prefix"] ?? ""
+        guard KeyName.isPrefix(prefix) else {
+            throw refused(400, "invalid prefix", "a key is \(KeyName.rule)")
+        }
+        return prefix
+    }
+
+    static func keyChange(_ request: AdminRequest, _ key: KeyName) throws(Rejection) -> AdminAction {
+        guard request.body.count <= KeyValueStore.Limit.valueBytes else {
+            throw refused(413, "the value is too large", "a value has at most \(KeyValueStore.Limit.valueBytes) bytes")
+        }
+        return .changeKey(key, value: request.body, try conditions(request.fields))
+    }
+
+    /// Parses the preconditions `If-Match: "N"`, `If-Match: *` and `If-None-Match: *` (RFC 9110, sections 13.1.1 and
+    /// 13.1.2).
+    static func conditions(_ fields: AdminRequest.Fields) throws(Rejection) -> [KeyChange.Condition] {
+        switch (fields.ifMatch, fields.ifNoneMatch) {
+        case (nil, nil): return [.any]
+        case ("*", nil): return [.present]
+        case (nil, "*"): return [.absent]
+        case (let tags?, nil): return try numbers(ifMatch: tags).map { .unchangedSince(KeyRevision($0)) }
+        case (nil, _): throw refused(400, "invalid If-None-Match", "only * is supported")
+        case (_, _): throw refused(400, "If-Match and If-None-Match cannot be used together", "send one of them")
+        }
+    }
+}
+
+extension AdminAction.PathParameters {
+    func key() throws(AdminAction.Rejection) -> KeyName {
+        guard let key = KeyName(self["key"]) else {
+            throw AdminAction.refused(400, "invalid key in the path", "a key is \(KeyName.rule)")
+        }
+        return key
+    }
+}

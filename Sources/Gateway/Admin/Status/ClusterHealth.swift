@@ -1,0 +1,44 @@
+import Posix
+
+package struct ClusterHealth: Sendable {
+    /// The overall health of the cluster. The raw value is the name in the API.
+    package enum Condition: String, Codable, Hashable, Sendable, CaseIterable {
+        case healthy
+        case degraded
+        case noQuorum = "no-quorum"
+    }
+
+    package var condition: Condition
+    /// The cluster's problems, most severe first.
+    package var problems: [ProblemDocument]
+
+    package init(_ status: StatusDocument) {
+        // Older versions do not list problems in their status, so derive them here.
+        problems = status.problems ?? ProblemEvaluator.listed(status).map(ProblemDocument.init)
+        let isGood = problems.allSatisfy { $0.severity == Problem.Severity.warning.word }
+        condition = !status.quorum ? .noQuorum : isGood ? .healthy : .degraded
+    }
+
+    package var line: String { problems.isEmpty ? "healthy" : problems.map(\.what).joined(separator: "; ") }
+}
+
+extension ProblemEvaluator {
+    fileprivate static func listed(_ status: StatusDocument) -> [Problem] {
+        var list = ProblemList()
+        for problem in problems(of: status, at: .now()) { list.note(problem) }
+        return list.all
+    }
+}
+
+/// The response body of `GET /v1/health`.
+package struct HealthDocument: Codable, Sendable {
+    package var condition: ClusterHealth.Condition
+    package var complaints: [String]
+    package var problems: [ProblemDocument]
+
+    init(_ verdict: ClusterHealth) {
+        condition = verdict.condition
+        complaints = verdict.problems.map(\.what)
+        problems = verdict.problems
+    }
+}

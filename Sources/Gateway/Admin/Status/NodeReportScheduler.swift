@@ -1,0 +1,36 @@
+import Posix
+import Raft
+
+/// Decides when a node sends its `NodeReport` to its peers. It does no I/O and gets the time as an argument.
+package struct NodeReportScheduler: Sendable {
+    /// The time between two reports, unless an urgent change is reported earlier.
+    package static let interval = Nanoseconds.milliseconds(100)
+    /// The time between two reports while their content is unchanged. Such reports only show that the node is alive, so
+    /// this must be well below `StatusSources.reportTimeout`.
+    package static let restInterval = Nanoseconds.milliseconds(450)
+
+    /// The last report that was sent, without its traffic sample.
+    private var told: NodeReport?
+    private var nextReport = Instant.zero
+    private var nextSign = Instant.zero
+
+    package init() {}
+
+    /// Returns whether a report is due. A change of role, term or held addresses makes one due immediately.
+    package func isDue(_ role: NodeRole, _ term: Term, _ heldAddresses: [IPAddress], at now: Instant) -> Bool {
+        guard let told, now < nextReport else { return true }
+        return role != told.role || term != told.term || heldAddresses != told.heldAddresses
+    }
+
+    /// Returns whether `report` should be sent, and if so records it as sent. An unchanged report is sent only as a
+    /// keep-alive.
+    package mutating func takes(_ report: NodeReport, at now: Instant) -> Bool {
+        nextReport = now + Self.interval
+        var lasting = report
+        lasting.sample = nil
+        guard report.sample != nil || lasting != told || now >= nextSign else { return false }
+        nextSign = now + Self.restInterval
+        told = lasting
+        return true
+    }
+}

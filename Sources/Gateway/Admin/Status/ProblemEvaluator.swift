@@ -1,0 +1,222 @@
+import Posix
+import Raft
+
+/// Derives the cluster's problems from its status. This is the single source of health for `gwnode status` and its exit
+/// code, the dashboard, the API and the metrics.
+///
+/// To add a kind of problem, either record it on the node that encounters it (`LocalReportExtension`), or add a rule
+/// here, which can inspect the whole status.
+package enum ProblemEvaluator {
+    private static let rules: [@Sendable (StatusDocument) -> [Finding]] = [
+        quorum, leader, configuration, addresses, nodes, outdatedNodes, certificates, managedCertificates,
+        unservedUpstreams, lostBackends,
+    ]
+
+    /// A problem without a start time, which cannot be derived from the status.
+    private struct Finding {
+        var subject: String
+        var severity: Problem.Severity
+        var what: String
+        var effect: String
+        var command: String?
+    }
+
+    /// Returns the problems that can be derived from `status` alone, with `now` as their start time.
+    package static func problems(of status: StatusDocument, at now: WallTime) -> [Problem] {
+        rules.flatMap { $0(status) }.map {
+            Problem($0.subject, $0.severity, what: $0.what, effect: $0.effect, command: $0.command, since: now)
+        }
+    }
+
+    @Sendable private static func quorum(_ status: StatusDocument) -> [Finding] {
+        if status.quorum { return [] }
+        let missing = status.nodes.filter { $0.member == .voter && !$0.alive }.map(\.name).joined(separator: ", ")
+        return [
+            Finding(
+                subject: "quorum", severity: .outage,
+                what: missing.isEmpty ? "no quorum" : "no quorum: cannot reach \(missing)",
+                effect: "no node holds the virtual addresses, and changes are refused",
+                command: missing.isEmpty ? "gwnode status --stale" : "systemctl start gwnode")
+        ]
+    }
+
+    @Sendable private static func leader(_ status: StatusDocument) -> [Finding] {
+        guard status.quorum, status.leader == nil else { return [] }
+        return [
+            Finding(
+                subject: "leader", severity: .outage, what: "the cluster has no leader",
+                effect: "no node holds the virtual addresses until one is elected", command: "gwnode events")
+        ]
+    }
+
+    @Sendable private static func configuration(_ status: StatusDocument) -> [Finding] {
+        guard status.revision == 0 else { return [] }
+        return [
+            Finding(
+                subject: "configuration", severity: .outage, what: "the cluster has no gateway configuration",
+                effect: "clients get no response", command: "gwnode config apply FILE")
+        ]
+    }
+
+    @Sendable private static func addresses(_ status: StatusDocument) -> [Finding] {
+        guard status.quorum, status.leader != nil else { return [] }
+        let isExternal = status.nodes.allSatisfy { $0.canHoldAddresses == false }
+        let witness = status.nodes.first { $0.id == status.leader && status.isWitness($0) }
+        return status.virtualAddresses.filter { $0.holder == nil }.map { address in
+            let subject = "virtual address \(address.address)"
+            let what = "\(subject) is not held by any node"
+            if isExternal {
+                return Finding(
+                    subject: subject, severity: .warning, what: "\(what): all nodes have the provider \"none\"",
+                    effect: "clients reach it only if something else routes it to the nodes; "
+                        + "otherwise set virtualAddress in the node files")
+            }
+            return Finding(
+                subject: subject, severity: .outage,
+                what: what + (witness.map { ": the leader \($0.name) is a witness" } ?? ""),
+                effect: "clients of this address get no response", command: "gwnode events")
+        }
+    }
+
+    @Sendable private static func outdatedNodes(_ status: StatusDocument) -> [Finding] {
+        let outdated = status.eligibility.outdated
+        return status.nodes.compactMap { node in
+            guard node.alive, outdated.contains(NodeID(node.id)), let level = node.featureLevel,
+                let needed = status.featureLevel
+            else { return nil }
+            return Finding(
+                subject: "version of \(node.name)", severity: .degraded,
+                what: "\(node.name) is too old: it supports feature level \(level), and the cluster is at \(needed)",
+                effect: "it skips newer changes, so it serves clients with outdated routes and access rules; "
+                    + "install the current version on \(node.name) and upgrade it",
+                command: "gwnode upgrade --config NODEFILE")
+        }
+    }
+
+    @Sendable private static func nodes(_ status: StatusDocument) -> [Finding] {
+        let voters = status.nodes.filter { $0.member == .voter }
+        let spare = voters.count(where: \.alive) - (voters.count / 2 + 1)
+        return status.nodes.filter { !$0.alive }.map { node in
+            let effect =
+                !status.quorum || node.member != .voter
+                ? "clients of this node's own address get no response"
+                : spare > 0
+                    ? "the other nodes serve clients; the cluster tolerates \(counted(spare, "more failure"))"
+                    : "the other nodes serve clients; one more failure is an outage"
+            return Finding(
+                subject: "node \(node.name)", severity: .degraded, what: "\(node.name) is unreachable", effect: effect,
+                command: host(of: node).map { "ssh \($0) journalctl -u gwnode -n 50" })
+        }
+    }
+
+    /// Returns the host to log in to for inspecting `node`, or nil if the node is on a loopback address.
+    private static func host(of node: StatusDocument.Node) -> String? {
+        guard let place = HostPort(parsing: node.raft), place.numericAddress?.ip.isLoopback != true else { return nil }
+        return place.host
+    }
+
+    /// Returns the certificate file problems that nodes list in their reports, which is the only kind that older
+    /// versions report.
+    @Sendable private static func certificates(_ status: StatusDocument) -> [Finding] {
+        status.nodes.filter(\.alive).flatMap { node in
+            node.problems.map { problem in
+                Finding(
+                    subject: "\(node.name) \(problem)", severity: .degraded, what: "\(node.name): \(problem)",
+                    effect: "clients get the previous certificate, or none",
+                    command: "gwnode validate FILE")
+            }
+        }
+    }
+
+    /// Returns failures to obtain ACME certificates. These suggest no command, because the cluster retries
+    /// automatically.
+    @Sendable private static func managedCertificates(_ status: StatusDocument) -> [Finding] {
+        let now = WallTime.now().description
+        return (status.certificates ?? []).compactMap { certificate in
+            guard let problem = certificate.problem else { return nil }
+            let valid = certificate.expiresAt.flatMap { $0 > now ? $0 : nil }
+            let effect =
+                valid.map { "the current certificate stays in use until \($0.prefix(10))" } ?? "its HTTPS clients are refused"
+            return Finding(
+                subject: "ACME certificate \(certificate.name)", severity: valid == nil ? .outage : .warning,
+                what: "no new certificate for \(certificate.name): \(problem)",
+                effect: effect + (certificate.help.map { "; \($0)" } ?? ""))
+        }
+    }
+
+    /// Returns an outage for each upstream without a usable backend. Upstreams that no route uses are skipped because
+    /// they affect no clients.
+    @Sendable private static func unservedUpstreams(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.filter { $0.routed != false && !$0.backends.contains(where: \.isUsable) }.map { upstream in
+            let idle = upstream.backends.first { $0.healthy && !$0.isUsable }
+            let reasons = upstream.backends.map { backend in
+                "\(backend.address) is \(backend.healthy ? backend.mode : "down (\(backend.reason))")"
+            }
+            // If the upstream has no backends at all, none of its DNS names has resolved to an address.
+            let name = upstream.backends.isEmpty ? upstream.names?.first?.name : nil
+            return Finding(
+                subject: "upstream \(upstream.name)", severity: .outage,
+                what: reasons.isEmpty
+                    ? "upstream \(upstream.name) has no backends\(name.map { ": \($0) has no address" } ?? "")"
+                    : "upstream \(upstream.name) has no usable backend: \(list(reasons))",
+                effect: "clients get 503",
+                command: idle.map { "gwnode backend enable \(upstream.name) \($0.address)" }
+                    ?? name.map { DNSNameReport.command(asking: String($0.prefix { $0 != ":" })) }
+                    ?? (reasons.isEmpty
+                        ? "gwnode backend add \(upstream.name) ADDRESS" : "gwnode backend list"))
+        }
+    }
+
+    /// Returns the upstreams that are degraded by unhealthy backends. Disabled backends are skipped because the
+    /// operator already knows that they get no requests.
+    @Sendable private static func lostBackends(_ status: StatusDocument) -> [Finding] {
+        status.upstreams.compactMap { upstream in
+            let down = upstream.backends.filter { !$0.healthy && $0.mode != BackendMode.disabled.rawValue }
+            let usable = upstream.backends.count(where: \.isUsable)
+            guard !down.isEmpty, usable > 0 || upstream.routed == false else { return nil }
+            let reasons = down.map { "\($0.address) is down (\($0.reason))" }
+            return Finding(
+                subject: "backends of \(upstream.name)", severity: .degraded,
+                what: "\(upstream.name) \(list(reasons))",
+                effect: usable == 0
+                    ? "no route uses it" : "\(usable) of \(upstream.backends.count) backends get its requests",
+                command: "gwnode backend list")
+        }
+    }
+
+    private static func list(_ reasons: [String]) -> String {
+        let shown = reasons.prefix(3).joined(separator: ", ")
+        return reasons.count > 3 ? "\(shown) and \(reasons.count - 3) more" : shown
+    }
+}
+
+extension StatusDocument.Backend {
+    package var isUsable: Bool { healthy && mode == BackendMode.enabled.rawValue }
+}
+
+extension StatusSources {
+    /// Returns all current problems, most severe first: those derived from `status` and those that live nodes have
+    /// reported.
+    func problems(of status: StatusDocument) -> ProblemList {
+        var noted: [Problem] = []
+        for (id, supplement) in aliveSupplements {
+            let name = status.nodes.first { $0.id == id.number }?.name ?? "node \(id)"
+            for var problem in supplement.problems.all {
+                problem.subject = "\(name) \(problem.subject)"
+                problem.what = "\(name): \(problem.what)"
+                noted.append(problem)
+            }
+        }
+        let seen = ProblemEvaluator.problems(of: status, at: .now()).filter { problem in
+            // Skip duplicates. A node lists its certificate problems both in its report extension and, for older
+            // versions, in its report.
+            !noted.contains { $0.what.contains(problem.what) }
+        }
+        var list = ProblemList()
+        for problem in beginnings?.date(noted + seen, at: now) ?? noted + seen { list.note(problem) }
+        return list
+    }
+
+    /// Returns all current problems, for callers that do not need the rest of the status.
+    package func judge() -> ProblemList { problems(of: describe()) }
+}

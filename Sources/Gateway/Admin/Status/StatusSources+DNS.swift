@@ -1,0 +1,25 @@
+import Posix
+
+extension StatusSources {
+    /// The DNS reports of the leader, which resolves names for the cluster, or this node's own if the leader has sent
+    /// none.
+    private var nameReports: [DNSNameReport] {
+        let asking = aliveSupplements.first { $0.node == leader }?.supplement.names ?? []
+        return asking.isEmpty ? ownSupplement.names : asking
+    }
+
+    func nameDocuments(of upstream: Upstream) -> [StatusDocument.Name]? {
+        if upstream.names.isEmpty { return nil }
+        let reports = nameReports
+        return upstream.names.map { name in
+            let report = reports.first { $0.name == name.name.text }
+            let backends = upstream.backends.filter { backend in
+                backend.name == name.serverName && (name.port == 0 || backend.address.port == name.port)
+            }
+            let age = report?.answeredAt.map { WallTime.now().millisecondsSince1970 - $0.millisecondsSince1970 }
+            return StatusDocument.Name(
+                name: name.description, addresses: backends.map(\.address.description),
+                ageSeconds: age.map { Int(max($0, 0) / 1000) }, problem: report?.problem)
+        }
+    }
+}

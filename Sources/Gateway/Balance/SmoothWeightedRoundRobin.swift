@@ -1,0 +1,42 @@
+/// The schedule of nginx's smooth weighted round robin. Each backend appears in proportion to its weight, spread as
+/// evenly as possible: every step adds each backend's weight to its current weight, picks the highest, and subtracts
+/// the sum of all weights from it.
+///
+/// The whole period is precomputed, so a pick only advances a shared cursor.
+package enum SmoothWeightedRoundRobin {
+    /// The maximum length of a schedule. Weights that need more are scaled down, which changes each share by less than
+    /// one pick per period.
+    package static let maximumPeriod = 4096
+
+    /// Returns one period of the schedule as indices into `weights`. An index with weight 0 never appears, so the
+    /// result is empty if all weights are 0.
+    package static func period(weights: [Int]) -> [UInt16] {
+        let scaled = fitted(weights)
+        let total = scaled.reduce(0, +)
+        var current = [Int](repeating: 0, count: scaled.count)
+        return (0..<total).map { _ in
+            var best = -1
+            for index in scaled.indices where scaled[index] > 0 {
+                current[index] += scaled[index]
+                if best < 0 || current[index] > current[best] { best = index }
+            }
+            current[best] -= total
+            return UInt16(best)
+        }
+    }
+
+    /// Divides the weights by their greatest common divisor and scales them to fit `maximumPeriod`. A positive weight
+    /// never becomes 0.
+    private static func fitted(_ weights: [Int]) -> [Int] {
+        let divisor = weights.reduce(0, greatestCommonDivisor)
+        guard divisor > 0 else { return weights }
+        let reduced = weights.map { $0 / divisor }
+        let total = reduced.reduce(0, +)
+        guard total > maximumPeriod else { return reduced }
+        return reduced.map { $0 == 0 ? 0 : max(1, $0 * maximumPeriod / total) }
+    }
+
+    private static func greatestCommonDivisor(_ left: Int, _ right: Int) -> Int {
+        right == 0 ? left : greatestCommonDivisor(right, left % right)
+    }
+}

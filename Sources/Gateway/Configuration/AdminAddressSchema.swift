@@ -1,0 +1,72 @@
+import Posix
+
+extension Schema where Value == AdminAddress {
+    /// The schema of a peer's admin API address, which may use a host name.
+    static var adminEndpoint: Schema {
+        endpoint(
+            "a host and port such as \"gw1.example.org:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\""
+        ) {
+            _ in true
+        }
+    }
+
+    /// The schema of the address on which this node's admin API listens. Host names are not allowed.
+    static var ownAdminEndpoint: Schema {
+        endpoint("an address and port such as \"127.0.0.1:8091\", or a socket such as \"unix:/run/gwnode/admin.sock\"")
+        {
+            endpoint in
+            switch endpoint {
+            case .tcp(let address): address.numericAddress != nil
+            case .unix: true
+            }
+        }
+    }
+
+    private static func endpoint(
+        _ noun: String, where isRight: @escaping @Sendable (AdminAddress) -> Bool
+    ) -> Schema {
+        text(noun) { text throws(SchemaValueError) in
+            if let endpoint = AdminAddress(parsing: text), isRight(endpoint) { return endpoint }
+            if text.utf8.count > AdminAddress.unixPrefix.utf8.count + UnixSocket.longestPath,
+                text.hasPrefix(AdminAddress.unixPrefix)
+            {
+                throw SchemaValueError(
+                    wrong: "the path of the socket has \(text.utf8.count - AdminAddress.unixPrefix.utf8.count) bytes",
+                    right: "use a path of at most \(UnixSocket.longestPath) bytes")
+            }
+            throw SchemaValueError(wrong: "\(quoted(text)) is not a valid admin API address", right: "use \(noun)")
+        }
+    }
+
+    /// Requires TCP admin addresses to be unique among the peers. Unix socket paths may repeat, because they are on
+    /// different machines.
+    var distinctAddress: Schema {
+        Schema(shape, write: write) { node, reader in
+            let value = self.read(node, &reader)
+            if case .tcp(let address)? = value { reader.define("\(address)", at: node.offset) }
+            return value
+        }
+    }
+}
+
+extension Schema where Value == AdminSocketPermissions {
+    static let adminSocket = object(
+        .optional(
+            "mode", .fileMode, default: Value.standard.mode,
+            "Permissions of the socket file. Everyone with write permission can use the whole API."),
+        .optional("owner", .name, "Owner of the socket file. Default: the user that gwnode runs as."),
+        .optional("group", .name, "Group of the socket file, such as \"adm\" with mode \"660\"."),
+        make: AdminSocketPermissions.init)
+}
+
+extension Schema where Value == UInt32 {
+    fileprivate static var fileMode: Schema {
+        let noun = "three octal digits such as \"660\""
+        return text(noun, write: { quoted(String($0, radix: 8)) }) { text throws(SchemaValueError) in
+            guard text.utf8.count == 3, let mode = UInt32(text, radix: 8) else {
+                throw SchemaValueError(wrong: "\(quoted(text)) is not a file mode", right: "use \(noun)")
+            }
+            return mode
+        }
+    }
+}

@@ -1,0 +1,154 @@
+import Posix
+
+/// Replaces `${NAME}` in a configuration file with the value of that environment variable before the file is parsed.
+///
+/// Inside a string, the value becomes part of the string. Elsewhere it must be a number, `true` or `false`. Comments
+/// are left unchanged. The output contains no references, because a literal `${` is escaped with a backslash that JSON5
+/// drops. A file read back from the cluster therefore means the same when it is applied again.
+package struct EnvironmentExpander {
+    private enum Context {
+        case values
+        case lineComment
+        case blockComment
+        case string(quote: UInt8)
+    }
+
+    private static let maximumProblems = 100
+
+    private let source: SourceText
+    private let variable: (String) -> String?
+    private var place = Context.values
+    private var offset = 0
+    private var output: [UInt8] = []
+    private var problems: [ConfigurationProblem] = []
+
+    /// Returns the file with all references to environment variables expanded.
+    ///
+    /// - Parameter lookup: Returns the value of a variable, or nil if it is not set.
+    package static func resolve(
+        _ bytes: [UInt8], file: String, variable: @escaping (String) -> String?
+    ) throws(ConfigurationProblems) -> [UInt8] {
+        guard zip(bytes, bytes.dropFirst()).contains(where: { $0 == UInt8(ascii: "$") && $1 == UInt8(ascii: "{") })
+        else {
+            return bytes
+        }
+        var references = EnvironmentExpander(SourceText(file: file, bytes: bytes), variable)
+        references.resolveAll()
+        guard references.problems.isEmpty else { throw ConfigurationProblems(problems: references.problems) }
+        return references.output
+    }
+
+    private init(_ source: SourceText, _ variable: @escaping (String) -> String?) {
+        self.source = source
+        self.variable = variable
+        output.reserveCapacity(source.bytes.count)
+    }
+
+    private mutating func resolveAll() {
+        while offset < source.bytes.count, problems.count < Self.maximumProblems {
+            switch place {
+            case .values: copyValues()
+            case .lineComment: copy(1, then: isNext("\n") || isNext("\r") ? .values : nil)
+            case .blockComment: if isNext("*/") { copy(2, then: .values) } else { copy(1) }
+            case .string(let quote): copyString(quote)
+            }
+            if output.count > JSON5Parser.Limit.bytes {
+                report(
+                    at: offset, "the substituted values make the file larger than \(JSON5Parser.Limit.bytes) bytes",
+                    "use shorter values")
+                return
+            }
+        }
+    }
+
+    private mutating func copyValues() {
+        let byte = source.bytes[offset]
+        if isNext("${") {
+            putValue()
+        } else if isNext("//") {
+            copy(2, then: .lineComment)
+        } else if isNext("/*") {
+            copy(2, then: .blockComment)
+        } else if byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "'") {
+            copy(1, then: .string(quote: byte))
+        } else {
+            copy(1)
+        }
+    }
+
+    private mutating func copyString(_ quote: UInt8) {
+        let byte = source.bytes[offset]
+        if byte == UInt8(ascii: "\\") {
+            copy(2)
+        } else if byte == quote {
+            copy(1, then: .values)
+        } else if isNext("$${") {
+            output += "\\${".utf8
+            offset += 3
+        } else if isNext("${") {
+            putText()
+        } else {
+            copy(1)
+        }
+    }
+
+    private mutating func putText() {
+        guard let (_, value) = takeReference() else { return }
+        for byte in value.utf8 {
+            switch byte {
+            case UInt8(ascii: "\\"), UInt8(ascii: "\""), UInt8(ascii: "'"), UInt8(ascii: "$"): output += [0x5c, byte]
+            case 0..<0x20: output += "\\x\(String(byte, radix: 16, digits: 2))".utf8
+            case _: output.append(byte)
+            }
+        }
+    }
+
+    /// Expands a reference outside a string. An invalid value is not quoted in the error message, because it may be a
+    /// secret.
+    private mutating func putValue() {
+        let start = offset
+        guard let (name, value) = takeReference() else { return }
+        switch (try? JSON5Parser.parse(Array(value.utf8)))?.content {
+        case .number(let number): output += number.literal.utf8
+        case .boolean(let boolean): output += "\(boolean)".utf8
+        case .null, .string, .array, .object, nil:
+            report(
+                at: start, "the value of \(name) is not a number, true or false", "put a string in quotes: \"${\(name)}\"")
+        }
+    }
+
+    /// Parses `${NAME}` and looks up the variable, or reports a problem and returns nil. The offset advances in either
+    /// case.
+    private mutating func takeReference() -> (name: String, value: String)? {
+        let start = offset
+        offset += 2
+        let name = source.bytes[offset...].prefix { $0.isASCIILetterOrDigit || $0 == UInt8(ascii: "_") }
+        offset = name.endIndex
+        guard let first = name.first, !(0x30...0x39 ~= first), isNext("}") else {
+            report(at: start, "no variable name after ${", "write ${NAME}, or $${ for a literal ${")
+            return nil
+        }
+        offset += 1
+        let text = String(decoding: name, as: UTF8.self)
+        if let value = variable(text) { return (text, value) }
+        report(
+            at: start, "the environment variable \(text) is not set",
+            "set it, or write $${\(text)} for a literal ${\(text)}")
+        return nil
+    }
+
+    private func isNext(_ text: StaticString) -> Bool {
+        source.bytes[offset...].starts(with: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    private mutating func copy(_ count: Int, then next: Context? = nil) {
+        let end = min(offset + count, source.bytes.count)
+        output += source.bytes[offset..<end]
+        offset = end
+        if let next { place = next }
+    }
+
+    private mutating func report(at offset: Int, _ wrong: String, _ right: String) {
+        problems.append(source.problem(at: offset, path: "environment", wrong: wrong, right: right))
+    }
+}

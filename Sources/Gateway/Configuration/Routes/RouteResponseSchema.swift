@@ -1,0 +1,93 @@
+extension Schema where Value == RouteRedirect {
+    static let redirect = object(
+        .required(
+            "to", .redirectTarget, "Target URL or path. Placeholders such as `{path}` insert parts of the request."
+        )
+        .example("\"https://example.org/new{rest}{query}\""),
+        .optional(
+            "status", .redirectStatus, default: RouteRedirect.standardStatus,
+            "Redirect status. 307 and 308 preserve the method and body; browsers cache 301 and 308."
+        ).example("301"),
+        make: RouteRedirect.init)
+}
+
+extension Schema where Value == Int {
+    fileprivate static var redirectStatus: Schema {
+        let statuses = [301, 302, 303, 307, 308]
+        return integer(301...308).rule(
+            { statuses.contains($0) }, wrong: "not a redirect status", right: "use 301, 302, 303, 307 or 308")
+    }
+}
+
+extension Schema where Value == RouteResponse {
+    static let respond = object(
+        .optional("status", .integer(200...599), default: 200, "Status code of the response.").example("503"),
+        .optional(
+            "body", Schema<Template>.body,
+            "Response body. Can contain placeholders such as `{host}`. Default: empty, or the "
+                + "built-in error page for an error status."
+        ).example("\"Back at noon.\""),
+        bodyType,
+        make: RouteResponse.init
+    ).rule(
+        at: "body", { $0.body == nil || ![204, 205, 304].contains($0.status) },
+        wrong: "a response with this status cannot have a body", right: "remove it")
+
+    fileprivate static var bodyType: SchemaField<String> {
+        .optional("type", .contentType, default: RouteResponse.standardType, "Content-Type of the body.")
+            .example("\"text/html\"")
+    }
+}
+
+extension Schema where Value == [ErrorPage] {
+    static let errorPages = Schema<[SchemaEntry<ErrorPage>]>.entries(
+        of: page, maximumCount: 32,
+        key: { text throws(SchemaValueError) in
+            if errorStatuses(text) == nil {
+                throw SchemaValueError(
+                    wrong: "\(quoted(text)) is not an error status or a range",
+                    right: "use one such as \"404\" or \"500-599\"")
+            }
+        }
+    ).map(write: { _ in "{}" }) { entries -> [ErrorPage] in
+        entries.map { entry in
+            var page = entry.value
+            page.statuses = errorStatuses(entry.key) ?? page.statuses
+            return page
+        }.sorted { $0.statuses.count < $1.statuses.count }
+    }.rule(
+        { pages in
+            !pages.indices.contains { one in
+                pages[..<one].contains {
+                    $0.statuses.count == pages[one].statuses.count && $0.statuses.overlaps(pages[one].statuses)
+                }
+            }
+        }, wrong: "two ranges of the same size overlap", right: "make one of them narrower")
+
+    private static let page = Schema<ErrorPage>.object(
+        .required("body", .body, "Body of the error page. The status code does not change.").example("\"<h1>Back soon</h1>\""),
+        Schema<RouteResponse>.bodyType,
+        .optional(
+            "backends", .boolean, default: false,
+            "Also replace error responses from backends, not only the gateway's own."
+        ).example("true"),
+        make: { ErrorPage(statuses: 400...599, body: $0, type: $1, ofBackends: $2) })
+
+    private static func errorStatuses(_ text: String) -> ClosedRange<Int>? {
+        guard let range = ClosedRange(statuses: text), range.lowerBound >= 400 else { return nil }
+        return range
+    }
+}
+
+extension Schema where Value == String {
+    fileprivate static var contentType: Schema {
+        let noun = "a content type such as \"text/html\""
+        return text(noun) { text throws(SchemaValueError) in
+            let parts = text.prefix { $0 != ";" }.split(separator: "/", omittingEmptySubsequences: false)
+            guard text.utf8.count <= 128, parts.count == 2, text.utf8.allSatisfy({ 0x20...0x7e ~= $0 }),
+                parts.allSatisfy({ part in !part.isEmpty && part.utf8.allSatisfy(ByteSet.token.contains) })
+            else { throw SchemaValueError(wrong: "\(quoted(text)) is not a content type", right: "use \(noun)") }
+            return text
+        }
+    }
+}

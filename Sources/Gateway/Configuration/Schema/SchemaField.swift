@@ -1,0 +1,89 @@
+import Posix
+
+/// One key of a configuration object, with the schema of its value.
+struct SchemaField<Value: Sendable>: Sendable {
+    private(set) var erased: AnySchemaField
+
+    var shape: SchemaFieldShape { erased.shape }
+    var key: String { shape.key }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    static func required(_ key: String, _ schema: Schema<Value>, _ documentation: String) -> SchemaField {
+        let shape = SchemaFieldShape(key: key, shape: schema.shape, isRequired: true, documentation: documentation)
+        return SchemaField(erased: AnySchemaField(shape, schema))
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    static func optional(
+        _ key: String, _ schema: Schema<Value>, default value: Value, _ documentation: String
+    ) -> SchemaField {
+        let shape = SchemaFieldShape(
+            key: key, shape: schema.shape, isRequired: false, defaultText: schema.write(value),
+            documentation: documentation)
+        return SchemaField(erased: AnySchemaField(shape, schema, default: value))
+    }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    static func optional<Wrapped: Sendable>(
+        _ key: String, _ schema: Schema<Wrapped>, _ documentation: String
+    ) -> SchemaField where Value == Wrapped? {
+        let shape = SchemaFieldShape(key: key, shape: schema.shape, isRequired: false, documentation: documentation)
+        return SchemaField(erased: AnySchemaField(shape, schema.map(Optional.some), default: .some(nil)))
+    }
+
+    /// Marks the key as introduced at a feature level. A configuration that uses the key can only be applied once all
+    /// nodes support that level.
+    func since(_ level: FeatureLevel) -> SchemaField { changed { $0.knownSince = level } }
+
+    /// Marks the key as required below a feature level. A configuration that omits the key can only be applied once all
+    /// nodes support that level.
+    func optional(since level: FeatureLevel) -> SchemaField { changed { $0.optionalSince = level } }
+
+    /// Marks an optional array whose elements define names that other keys refer to. If the array is omitted,
+    /// references to it are still checked and fail.
+    var definingNames: SchemaField { changed { $0.definesNames = true } }
+
+    /// Omits the nested keys of this field from the configuration reference, which documents them elsewhere.
+    var explainedElsewhere: SchemaField { changed { $0.shape.hasSections = false } }
+
+    /// Attaches an example value, in JSON5 syntax, for the configuration reference.
+    func example(_ text: String) -> SchemaField { changed { $0.shape.example = text } }
+
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
+    private func changed(_ change: (inout AnySchemaField) -> Void) -> SchemaField {
+        var field = self
+        change(&field.erased)
+        return field
+    }
+}
+
+/// A type-erased `SchemaField`. Most keys in a large file are omitted, and this type handles them without generic code,
+/// which would look up type metadata for each key.
+struct AnySchemaField: Sendable {
+    fileprivate(set) var shape: SchemaFieldShape
+    fileprivate var knownSince: FeatureLevel?
+    fileprivate var optionalSince: FeatureLevel?
+    fileprivate var definesNames = false
+    private let standard: (any Sendable)?
+    private let readValue: @Sendable (JSON5Value, inout SchemaReader) -> (any Sendable)?
+
+    fileprivate init<Value>(_ shape: SchemaFieldShape, _ schema: Schema<Value>, default standard: Value? = nil) {
+        self.shape = shape
+        self.standard = standard.map { $0 }
+        readValue = { node, reader in schema.read(node, &reader).map { $0 } }
+    }
+
+    /// Returns the field's value or default, which has exactly the field's type, or nil if the value is invalid or
+    /// missing.
+    func read(among members: [String: JSON5Value], _ reader: inout SchemaReader) -> (any Sendable)? {
+        guard let node = members[shape.key] else {
+            if definesNames { reader.inside(key: shape.key) { $0.enterArray() } }
+            if let optionalSince { reader.inside(key: shape.key) { $0.need(optionalSince) } }
+            return standard
+        }
+        return reader.inside(key: shape.key) { reader in
+            if let knownSince { reader.need(knownSince) }
+            return readValue(node, &reader)
+        }
+    }
+}

@@ -1,0 +1,56 @@
+import Posix
+
+/// The last known endpoints of a DNS name. A successful answer never expires; only a later successful answer replaces
+/// it.
+package struct DNSCacheEntry: Sendable {
+    /// The endpoints of the name, sorted by address.
+    package private(set) var endpoints: [DNSEndpoint]
+    /// The time of the last successful lookup, or nil if there has been none.
+    package private(set) var answeredAt: Instant?
+    /// The reason why the last lookup failed, or nil if it succeeded.
+    package private(set) var problem: String?
+    /// The endpoints that are still in use although the latest answers omitted them.
+    private var missing: [SocketAddress: Absence] = [:]
+
+    private struct Absence: Equatable, Sendable {
+        var answers: Int
+        var since: Instant
+    }
+
+    /// An endpoint is removed once it has been missing from this many answers or for this long. Some name servers
+    /// return only a rotating subset of the addresses.
+    private static let patience = (answers: 3, time: Nanoseconds.seconds(30))
+
+    /// Creates an entry that starts with the name's previously known endpoints.
+    init(_ endpoints: [DNSEndpoint]) { self.endpoints = endpoints.sorted() }
+
+    mutating func take(_ outcome: DNSLookup.Outcome, at now: Instant) {
+        switch outcome {
+        case .failed(let reason): problem = reason
+        case .found(let found, _, let extent):
+            (answeredAt, problem) = (now, nil)
+            merge(found, extent, at: now)
+        }
+    }
+
+    private mutating func merge(_ found: [DNSEndpoint], _ extent: DNSLookup.Completeness, at now: Instant) {
+        let present = Set(found.map(\.address))
+        missing = missing.filter { !present.contains($0.key) }
+        var remaining = endpoints.filter { !present.contains($0.address) }
+        switch extent {
+        case .partial: break
+        case .certain: remaining = []
+        case .whole:
+            for endpoint in remaining {
+                missing[endpoint.address, default: Absence(answers: 0, since: now)].answers += 1
+            }
+            remaining.removeAll { endpoint in
+                guard let absence = missing[endpoint.address] else { return false }
+                return absence.answers >= Self.patience.answers || now - absence.since >= Self.patience.time
+            }
+        }
+        endpoints = Array((found + remaining).sorted().prefix(DNSEndpoint.Limit.endpoints))
+        let kept = Set(endpoints.map(\.address))
+        missing = missing.filter { kept.contains($0.key) }
+    }
+}

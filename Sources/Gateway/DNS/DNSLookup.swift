@@ -1,0 +1,194 @@
+import Posix
+
+/// One lookup of a DNS name, which may take several queries. This is a pure state machine: the caller sends the
+/// queries.
+package struct DNSLookup: Equatable, Sendable {
+    /// The result of one DNS question, after any retries.
+    package enum QueryResult: Sendable {
+        case found(DNSAnswer)
+        case nothing(nameExists: Bool)
+        /// No name server answered the question, for the given reason.
+        case failed(String)
+    }
+
+    package enum Outcome: Sendable {
+        /// The name resolved to at least one endpoint, with a TTL in seconds.
+        case found([DNSEndpoint], seconds: UInt32, Completeness)
+        /// The name resolved to no endpoint, for the given reason.
+        case failed(String)
+    }
+
+    package enum Completeness: Sendable {
+        /// Some queries of the lookup failed, so endpoints may be missing.
+        case partial
+        case whole
+        /// The addresses come from this machine's hosts file, so the list is known to be exhaustive.
+        case certain
+    }
+
+    /// The maximum number of SRV targets to resolve.
+    private static let targetLimit = 256
+
+    private let name: DNSName
+    private let hosts: HostsFile
+    /// The remaining candidate names for the SRV query, which are tried in order.
+    private var serviceNames: [String]
+    /// Whether the SRV query is still unanswered.
+    private var seeksService = false
+    private var services: [SRVRecord] = []
+    private var searches: [HostAddressLookup] = []
+    private var seconds = UInt32.max
+    private var failure: String?
+    /// The questions that are ready to be sent. The caller removes them with `takeQuestions`.
+    private(set) var questions: [DNSQuestion] = []
+
+    init(_ name: DNSName, search: [String], hosts: HostsFile) {
+        self.name = name
+        self.hosts = hosts
+        serviceNames = []
+        switch name {
+        case .host(let host):
+            searches = [HostAddressLookup(host, among: Self.candidates(host, dots: 0, search), known: hosts[host])]
+            questions = searches.compactMap(\.question)
+        case .service(let service):
+            serviceNames = Self.candidates(service, dots: 2, search)
+            askForService()
+        }
+    }
+
+    /// Returns the names to try in order. A name with more than `dots` dots is fully qualified. Any other name is tried
+    /// as written before the search domains, because containers address each other by bare names.
+    private static func candidates(_ name: String, dots: Int, _ search: [String]) -> [String] {
+        let isWhole = name.utf8.count { $0 == UInt8(ascii: ".") } > dots
+        return [name] + (isWhole ? [] : search.map { "\(name).\($0)" })
+    }
+
+    mutating func takeQuestions() -> [DNSQuestion] {
+        defer { questions = [] }
+        return questions
+    }
+
+    /// Handles the result of a question that `takeQuestions` returned.
+    mutating func take(_ result: QueryResult, of question: DNSQuestion) {
+        if question.kind == .service { return takeServices(result) }
+        for index in searches.indices where searches[index].question == question {
+            searches[index].take(result)
+            if let next = searches[index].question, !questions.contains(next) { questions.append(next) }
+        }
+    }
+
+    private mutating func askForService() {
+        while !serviceNames.isEmpty, !seeksService {
+            guard let question = DNSQuestion(serviceNames.removeFirst(), .service) else { continue }
+            seeksService = true
+            questions.append(question)
+        }
+    }
+
+    private mutating func takeServices(_ result: QueryResult) {
+        seeksService = false
+        switch result {
+        case .failed(let reason):
+            failure = failure ?? reason
+            askForService()
+        case .nothing: askForService()
+        case .found(let answer):
+            serviceNames = []
+            failure = nil
+            seconds = answer.seconds
+            services = answer.services.sorted { ($0.priority, $0.target, $0.port) < ($1.priority, $1.target, $1.port) }
+            for target in Set(services.map(\.target)).sorted().prefix(Self.targetLimit) {
+                let known = hosts[target] + (answer.targets[target] ?? [])
+                searches.append(HostAddressLookup(target, among: [target], known: known))
+            }
+            questions += searches.compactMap(\.question)
+        }
+    }
+
+    /// The outcome of the lookup, or nil while questions are unanswered.
+    var outcome: Outcome? {
+        guard !seeksService, searches.allSatisfy({ $0.question == nil }) else { return nil }
+        switch name {
+        case .host: return hostOutcome
+        case .service: return services.isEmpty ? .failed(failure ?? "no such service") : serviceOutcome
+        }
+    }
+
+    private var hostOutcome: Outcome {
+        let search = searches[0]
+        if search.addresses.isEmpty { return .failed(search.trouble) }
+        return .found(
+            search.addresses.map { DNSEndpoint(SocketAddress(ip: $0, port: 0)) }, seconds: search.seconds,
+            search.isKnown ? .certain : .whole)
+    }
+
+    private var serviceOutcome: Outcome {
+        let first = services[0].priority
+        let heaviest = Int(services.map(\.weight).max() ?? 0)
+        let scale = max(heaviest, BackendEdit.weights.upperBound)
+        var endpoints: [DNSEndpoint] = []
+        var seen: Set<SocketAddress> = []
+        for service in services where endpoints.count < DNSEndpoint.Limit.endpoints {
+            let weight = max(1, Int(service.weight) * BackendEdit.weights.upperBound / scale)
+            for ip in searches.first(where: { $0.name == service.target })?.addresses ?? [] {
+                let address = SocketAddress(ip: ip, port: service.port)
+                guard seen.insert(address).inserted else { continue }
+                endpoints.append(DNSEndpoint(address, weight: weight, isBackup: service.priority > first))
+            }
+        }
+        guard !endpoints.isEmpty else { return .failed("\(searches[0].name): \(searches[0].trouble)") }
+        return .found(
+            endpoints, seconds: searches.reduce(seconds) { min($0, $1.seconds) },
+            searches.contains { $0.failure != nil } ? .partial : .whole)
+    }
+}
+
+/// Looks up the IPv4 addresses of one host, or its IPv6 addresses if it has none. Using both families would make a
+/// dual-stack machine count as two backends.
+private struct HostAddressLookup: Equatable, Sendable {
+    let name: String
+    /// The question that awaits an answer, or nil once the host lookup has finished.
+    private(set) var question: DNSQuestion?
+    private(set) var addresses: [IPAddress] = []
+    private(set) var seconds = UInt32.max
+    private(set) var failure: String?
+    /// Whether the addresses came from the hosts file or from additional records, so that no query was needed.
+    private(set) var isKnown = false
+    private var exists = false
+    private var candidates: [String]
+
+    init(_ name: String, among candidates: [String], known: [IPAddress]) {
+        self.name = name
+        self.candidates = candidates
+        addresses = Self.ofOneFamily(known)
+        isKnown = !addresses.isEmpty
+        if !isKnown { askNext() }
+    }
+
+    private static func ofOneFamily(_ all: [IPAddress]) -> [IPAddress] {
+        let short = all.filter(\.isIPv4)
+        return short.isEmpty ? all : short
+    }
+
+    private mutating func askNext() {
+        question = nil
+        while question == nil, !candidates.isEmpty { question = DNSQuestion(candidates.removeFirst(), .ipv4) }
+    }
+
+    mutating func take(_ result: DNSLookup.QueryResult) {
+        guard let asked = question else { return }
+        switch result {
+        case .found(let answer):
+            (addresses, seconds, question, failure) = (answer.addresses, answer.seconds, nil, nil)
+        case .failed(let reason):
+            failure = failure ?? reason
+            askNext()
+        case .nothing(let nameExists):
+            exists = exists || nameExists
+            if asked.kind == .ipv4 { question = DNSQuestion(asked.name, .ipv6) } else { askNext() }
+        }
+    }
+
+    /// The reason why the host lookup found no address.
+    var trouble: String { failure ?? (exists ? "the name has no address" : "no such name") }
+}

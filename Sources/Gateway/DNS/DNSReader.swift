@@ -1,0 +1,110 @@
+import Posix
+
+/// Parses the fields of a DNS message. Any input yields either values or an error, in time proportional to its length.
+struct DNSReader {
+    struct MalformedError: Error {}
+
+    struct Record {
+        enum RecordData {
+            case address(IPAddress)
+            case alias(String)
+            case service(SRVRecord)
+            case other
+        }
+
+        var owner: String
+        var type: UInt16
+        var seconds: UInt32
+        var content: RecordData
+    }
+
+    private static let aliasType: UInt16 = 5
+    private static let pointerBits: UInt8 = 0xC0
+
+    private let bytes: [UInt8]
+    private(set) var offset = 0
+
+    init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+    /// Returns true if the byte can occur in a lowercase host name, including the dots between labels.
+    static func isHostByte(_ byte: UInt8) -> Bool {
+        switch byte {
+        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"),
+            UInt8(ascii: "_"), UInt8(ascii: "."):
+            true
+        case _: false
+        }
+    }
+
+    mutating func read16() throws(MalformedError) -> UInt16 {
+        guard bytes.count - offset >= 2 else { throw MalformedError() }
+        defer { offset += 2 }
+        return UInt16(bytes[offset]) << 8 | UInt16(bytes[offset + 1])
+    }
+
+    private mutating func read32() throws(MalformedError) -> UInt32 { UInt32(try read16()) << 16 | UInt32(try read16()) }
+
+    /// Reads a possibly compressed name and returns it in lowercase without a trailing dot. Bytes that are invalid in a
+    /// host name become `?`, which no query contains.
+    mutating func readName() throws(MalformedError) -> String {
+        var name: [UInt8] = []
+        var place = offset
+        var end: Int?
+        // Each compression pointer must point before the run of labels that it ends, which rules out loops.
+        var partStart = offset
+        while true {
+            guard place < bytes.count else { throw MalformedError() }
+            let length = bytes[place]
+            if length & Self.pointerBits == Self.pointerBits {
+                guard place + 1 < bytes.count else { throw MalformedError() }
+                let target = Int(length & ~Self.pointerBits) << 8 | Int(bytes[place + 1])
+                guard target < partStart else { throw MalformedError() }
+                end = end ?? place + 2
+                (place, partStart) = (target, target)
+                continue
+            }
+            guard length & Self.pointerBits == 0, place + 1 + Int(length) <= bytes.count else { throw MalformedError() }
+            if length == 0 { break }
+            if !name.isEmpty { name.append(UInt8(ascii: ".")) }
+            for byte in bytes[place + 1...place + Int(length)] {
+                let lower = UInt8(ascii: "A")...UInt8(ascii: "Z") ~= byte ? byte | 0x20 : byte
+                name.append(Self.isHostByte(lower) && lower != UInt8(ascii: ".") ? lower : UInt8(ascii: "?"))
+            }
+            guard name.count <= DNSQuestion.nameLimit else { throw MalformedError() }
+            place += 1 + Int(length)
+        }
+        offset = end ?? place + 1
+        return String(decoding: name, as: UTF8.self)
+    }
+
+    mutating func readRecord() throws(MalformedError) -> Record {
+        let owner = try readName()
+        let (type, networkClass) = (try read16(), try read16())
+        let lifetime = try read32()
+        let end = Int(try read16()) + offset
+        guard end <= bytes.count else { throw MalformedError() }
+        let content = networkClass == DNSQuestion.networkClass ? try readContent(type, end: end) : .other
+        guard offset <= end else { throw MalformedError() }
+        offset = end
+        // A TTL with its top bit set is treated as zero (RFC 2181 section 8).
+        return Record(owner: owner, type: type, seconds: lifetime > Int32.max ? 0 : lifetime, content: content)
+    }
+
+    private mutating func readContent(_ type: UInt16, end: Int) throws(MalformedError) -> Record.RecordData {
+        if type == Self.aliasType { return .alias(try readName()) }
+        switch DNSQuestion.RecordType(rawValue: type) {
+        case .ipv4:
+            guard end - offset == 4 else { throw MalformedError() }
+            return .address(IPAddress(v4: try read32()))
+        case .ipv6:
+            guard end - offset == 16 else { throw MalformedError() }
+            let high = UInt64(try read32()) << 32 | UInt64(try read32())
+            return .address(IPAddress(high: high, low: UInt64(try read32()) << 32 | UInt64(try read32())))
+        case .service:
+            return .service(
+                SRVRecord(
+                    priority: try read16(), weight: try read16(), port: try read16(), target: try readName()))
+        case nil: return .other
+        }
+    }
+}

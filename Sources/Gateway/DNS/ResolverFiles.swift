@@ -1,0 +1,78 @@
+import Posix
+
+/// The name servers and search domains from resolv.conf(5).
+package struct ResolvConf: Sendable {
+    package var servers: [SocketAddress]
+    /// The search domains, without trailing dots.
+    package var search: [String] = []
+
+    package enum Limit {
+        /// The maximum number of name servers, which is the same as in the C library.
+        static let servers = 3
+        static let search = 6
+        package static let bytes = 64 << 10
+    }
+
+    package static let port: UInt16 = 53
+
+    package init(_ servers: [SocketAddress]) { self.servers = servers }
+
+    package init(parsing file: [UInt8]) {
+        self.init([])
+        for line in ResolverFileLine.all(in: file) {
+            switch line.words[0] {
+            case "nameserver":
+                guard servers.count < Limit.servers,
+                    let address = line.words.dropFirst().first.flatMap({ IPAddress($0) })
+                else { continue }
+                servers.append(SocketAddress(ip: address, port: Self.port))
+            // The last `search` or `domain` line wins.
+            case "search", "domain":
+                search = line.words.dropFirst().prefix(Limit.search).map { word in
+                    let name = word.lowercased()
+                    return name.hasSuffix(".") ? String(name.dropLast()) : name
+                }
+            case _: continue
+            }
+        }
+        search.removeAll { DNSQuestion($0, .ipv4) == nil }
+        if servers.isEmpty { servers = [SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: Self.port)] }
+    }
+}
+
+/// The static mapping from host names to addresses in hosts(5).
+package struct HostsFile: Equatable, Sendable {
+    private var addresses: [String: [IPAddress]] = [:]
+
+    package static let byteLimit = 1 << 20
+
+    package init() {}
+
+    package init(parsing file: [UInt8]) {
+        for line in ResolverFileLine.all(in: file) {
+            guard let address = IPAddress(line.words[0]) else { continue }
+            for name in line.words.dropFirst() where addresses[name.lowercased()]?.contains(address) != true {
+                addresses[name.lowercased(), default: []].append(address)
+            }
+        }
+    }
+
+    /// Returns the addresses of a name. `localhost` always has one, so that it is never sent to a name server (RFC 6761
+    /// section 6.3).
+    package subscript(name: String) -> [IPAddress] {
+        addresses[name] ?? (name == "localhost" ? [IPAddress(v4: 0x7f00_0001)] : [])
+    }
+}
+
+/// A non-empty line of resolv.conf or the hosts file, split at whitespace and without its comment.
+private struct ResolverFileLine {
+    let words: [String]
+
+    static func all(in file: [UInt8]) -> [ResolverFileLine] {
+        file.split(separator: UInt8(ascii: "\n")).compactMap { line in
+            let text = line.prefix { $0 != UInt8(ascii: "#") && $0 != UInt8(ascii: ";") }
+            let words = text.split { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") || $0 == UInt8(ascii: "\r") }
+            return words.isEmpty ? nil : ResolverFileLine(words: words.map { String(decoding: $0, as: UTF8.self) })
+        }
+    }
+}

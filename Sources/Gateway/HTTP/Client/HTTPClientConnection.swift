@@ -1,0 +1,56 @@
+import Glibc
+import Posix
+import TLS
+
+/// A blocking wrapper around `HTTPClientSocket`. Every operation waits at most until a shared deadline.
+package struct HTTPClientConnection {
+    let socket: HTTPClientSocket
+    private let deadline: Instant
+    /// The timeout from which the deadline was computed, for error messages.
+    private let limit: Nanoseconds
+
+    /// Blocks until the socket has connected, or throws if `connectDeadline` passes first.
+    package init(
+        _ socket: HTTPClientSocket, until moment: Instant, deadline: Instant, limit: Nanoseconds
+    ) throws(HTTPClientError) {
+        self.socket = socket
+        self.deadline = deadline
+        self.limit = limit
+        guard isReady(by: moment) else { throw .unreachable(socket.place, ETIMEDOUT) }
+        _ = try socket.open()
+    }
+
+    /// True once any bytes of a response have arrived.
+    package var hasReceived: Bool { socket.hasReceived }
+
+    /// Performs the TLS handshake, which verifies the server's identity.
+    package func secure(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+        try socket.secure(session)
+        while try !socket.open() { try wait() }
+    }
+
+    package func send(_ bytes: [UInt8]) throws(HTTPClientError) { try socket.send(bytes) }
+
+    /// Blocks until more data arrives and appends it to `input`. Returns false at EOF.
+    func receive(_ input: inout [UInt8]) throws(HTTPClientError) -> Bool {
+        while socket.input.isEmpty {
+            if socket.hasEnded { return false }
+            try wait()
+            _ = try socket.receive()
+        }
+        input += socket.input
+        socket.input = []
+        return true
+    }
+
+    private func wait() throws(HTTPClientError) {
+        guard isReady(by: deadline) else { throw .timedOut(after: limit) }
+    }
+
+    private func isReady(by moment: Instant) -> Bool {
+        var awaited = socket.awaited
+        return retryingOnInterrupt {
+            poll(&awaited, 1, Int32(clamping: ((moment - Instant.now()).count + 999_999) / 1_000_000))
+        } > 0
+    }
+}

@@ -1,0 +1,140 @@
+import Glibc
+import Posix
+import TLS
+
+/// A non-blocking client connection, with or without TLS, for gwnode's own requests: health checks, drills, CLI
+/// commands and requests to web servers. The caller polls `pollEntry` and continues when the socket is ready.
+package final class HTTPClientSocket {
+    enum EOFKind {
+        /// The server closed the connection cleanly. With TLS this requires a close_notify alert, because anyone on the
+        /// path can close a TCP connection.
+        case orderly
+        case cutOff
+    }
+
+    private static let pieceBytes = 16 << 10
+
+    private let socket: FileDescriptor
+    /// The server's address or socket path, for error messages.
+    let place: String
+    private(set) var session: BufferedTLSConnection?
+    private var isConnected = false
+    /// Bytes that still have to be written to the socket, already encrypted if TLS is used.
+    private var unsent: ArraySlice<UInt8> = []
+    /// Received plaintext. The caller removes the bytes that it has consumed.
+    package var input: [UInt8] = []
+    private(set) var hasReceived = false
+    private(set) var end: EOFKind?
+
+    /// Starts a non-blocking connect.
+    ///
+    /// - Parameter proxyHeader: A PROXY protocol header to send first, before any TLS handshake.
+    package init(to address: SocketAddress, introduction: [UInt8] = []) throws(HTTPClientError) {
+        place = "\(address)"
+        unsent = introduction[...]
+        do throws(SystemError) { socket = try Socket.startConnecting(to: address) } catch {
+            throw .unreachable("\(address)", error.code)
+        }
+    }
+
+    package init(toUnix path: String) throws(HTTPClientError) {
+        place = path
+        do throws(SystemError) { socket = try UnixSocket.startConnecting(to: path) } catch {
+            throw .unreachable(path, error.code)
+        }
+    }
+
+    var descriptor: Int32 { socket.raw }
+
+    package var awaited: pollfd {
+        let events = isConnected ? POLLIN | (unsent.isEmpty ? 0 : POLLOUT) : POLLOUT
+        return pollfd(fd: socket.raw, events: Int16(events), revents: 0)
+    }
+
+    package var hasEnded: Bool { end != nil }
+
+    /// Starts the TLS handshake. Call this before sending anything.
+    func secure(_ session: BufferedTLSConnection) throws(HTTPClientError) {
+        self.session = session
+        do throws(TLSError) { try session.begin() } catch { throw .unusable(error) }
+        try flush()
+    }
+
+    /// Advances the TCP connect and the TLS handshake. Returns true once a request can be sent.
+    package func open() throws(HTTPClientError) -> Bool {
+        if !isConnected {
+            let code = Socket.pendingError(socket.raw)
+            if code != 0 { throw .unreachable(place, code) }
+            isConnected = true
+            try flush()
+        }
+        while session?.state == .handshake {
+            if hasEnded { throw .notSecured(.closed) }
+            do throws(HTTPClientError) { guard try receive() else { return false } } catch {
+                // A server that closes its socket with unread data aborts the handshake with a TCP reset.
+                throw error == .lost(ECONNRESET) ? .notSecured(.closed) : error
+            }
+        }
+        return true
+    }
+
+    /// Sends the bytes without blocking. Bytes that the kernel does not accept at once are flushed while the response
+    /// is being received.
+    package func send(_ bytes: [UInt8]) throws(HTTPClientError) {
+        if let session {
+            do throws(TLSError) { try session.send(bytes) } catch { throw .notSecured(.other("\(error)")) }
+        } else {
+            unsent += bytes
+        }
+        try flush()
+    }
+
+    /// Reads once from the socket. Returns false if there was neither data nor EOF. If this throws, `input` still holds
+    /// the data that arrived before the error.
+    package func receive() throws(HTTPClientError) -> Bool {
+        try flush()
+        var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
+        let count = retryingOnInterrupt { recv(socket.raw, &piece, Self.pieceBytes, 0) }
+        if count < 0 {
+            if errno == EAGAIN { return false }
+            throw .lost(errno)
+        }
+        defer { if !input.isEmpty { hasReceived = true } }
+        if count == 0 {
+            end = end ?? (session == nil ? .orderly : .cutOff)
+        } else if let session {
+            try decrypt(piece[..<count], session)
+        } else {
+            input += piece[..<count]
+        }
+        return true
+    }
+
+    private func decrypt(_ bytes: ArraySlice<UInt8>, _ session: BufferedTLSConnection) throws(HTTPClientError) {
+        let failure = bytes.withUnsafeBytes { bytes -> TLSError? in
+            do throws(TLSError) { try session.receive(bytes) { input += $0 } } catch { return error }
+            return nil
+        }
+        if session.state == .closed { end = .orderly }
+        // Flush even after a TLS error, because an alert may be pending for the server.
+        do throws(HTTPClientError) { try flush() } catch { if failure == nil { throw error } }
+        if let failure { throw .notSecured(session.serverFault ?? .other("\(failure)")) }
+    }
+
+    private func flush() throws(HTTPClientError) {
+        session?.takeOutput { unsent += $0 }
+        while isConnected, !unsent.isEmpty {
+            let count = unsent.withUnsafeBytes { bytes in
+                retryingOnInterrupt { Glibc.send(socket.raw, bytes.baseAddress!, bytes.count, Int32(MSG_NOSIGNAL)) }
+            }
+            switch count < 0 ? errno : 0 {
+            case 0: unsent = unsent.dropFirst(count)
+            case EAGAIN: return
+            // A server that rejects a request early closes before it has read all of it. Its response explains why, so
+            // keep reading.
+            case EPIPE, ECONNRESET: unsent = []
+            case let code: throw .lost(code)
+            }
+        }
+    }
+}

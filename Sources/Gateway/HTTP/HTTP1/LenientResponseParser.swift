@@ -1,0 +1,237 @@
+/// Parses a malformed response head as leniently as most clients would, because backends belong to the operator and
+/// their responses should get through. The head is forwarded in corrected form, and the backend connection is not
+/// reused.
+///
+/// The parser repairs bad line endings and whitespace, unusable field names and values, folded values, and repeated
+/// lengths and codings. It rejects anything that two recipients could interpret differently: conflicting lengths, a
+/// line without a colon, or an unsupported transfer coding.
+struct LenientResponseParser {
+    private var position = 0
+    private var head = ResponseHead()
+    private var framing = LenientFramingFields()
+    private var connection = ConnectionOptions()
+    /// Whether the previous field line was kept or dropped. A folded line continues that field.
+    private var previous = PreviousLine.none
+
+    private enum PreviousLine {
+        case none, kept, dropped
+    }
+
+    /// Parses a response head again after the strict parser has rejected one of its complete lines.
+    static func parse(
+        _ bytes: RawSpan, to method: HTTPMethod, fields: borrowing FieldTable, _ limits: HeadLimits,
+        _ progress: inout ParseProgress
+    ) -> HeadParseResult<ResponseHead> {
+        var mender = LenientResponseParser()
+        do throws(HeadParseError) {
+            try mender.parseStatusLine(bytes)
+            try mender.parseFields(bytes, into: fields, limits)
+            return .complete(try mender.finish(method))
+        } catch {
+            if case .fault(let fault) = error { return .invalid(fault) }
+            guard bytes.byteCount < limits.bytes else { return .invalid(.headTooLarge) }
+            progress.stopped(atLine: mender.position, of: bytes.byteCount, hasStartLine: true)
+            return .incomplete
+        }
+    }
+
+    /// Returns the next line without its terminator, which may be a bare LF (RFC 9112 section 2.2). A bare CR or a NUL
+    /// is rejected, because some recipients treat these as the end of a line or a string.
+    private mutating func nextLine(_ bytes: RawSpan) throws(HeadParseError) -> ByteSlice {
+        guard let lineFeed = ByteScanner.lineFeed(bytes, from: position, to: bytes.byteCount) else { throw .incomplete }
+        let hasReturn = lineFeed > position && ByteScanner.byte(bytes, lineFeed &- 1) == .carriageReturn
+        let line = ByteSlice(from: position, to: hasReturn ? lineFeed &- 1 : lineFeed)
+        for index in line.range {
+            let byte = ByteScanner.byte(bytes, index)
+            if byte == .carriageReturn { throw .fault(.bareCarriageReturn) }
+            if byte == 0 { throw .fault(.nulByte) }
+        }
+        position = lineFeed &+ 1
+        return line
+    }
+
+    /// Parses the status line, allowing any amount of whitespace between its parts (RFC 9112 section 4).
+    private mutating func parseStatusLine(_ bytes: RawSpan) throws(HeadParseError) {
+        let line = try nextLine(bytes)
+        head.traits.version = try HTTPVersionParser.parse(bytes, at: 0)
+        let start = ByteScanner.skipWhitespace(bytes, from: HTTPVersionParser.byteCount, to: line.end)
+        guard start > HTTPVersionParser.byteCount else { throw .fault(.invalidStatusLine) }
+        let end = start &+ 3
+        guard end <= line.end else { throw .fault(.invalidStatusCode) }
+        var status: UInt16 = 0
+        for index in start..<end {
+            let digit = ByteScanner.byte(bytes, index) &- 0x30
+            guard digit < 10 else { throw .fault(.invalidStatusCode) }
+            status = status * 10 + UInt16(digit)
+        }
+        guard status >= 100 else { throw .fault(.invalidStatusCode) }
+        guard end == line.end || ByteScanner.byte(bytes, end).isWhitespace else { throw .fault(.invalidStatusLine) }
+        head.traits.status = status
+        let reason = ByteScanner.skipWhitespace(bytes, from: end, to: line.end)
+        // Recipients ignore the reason phrase, so an invalid one is simply dropped.
+        if ByteScanner.valueEnd(bytes, from: reason) >= line.end { head.reason = ByteSlice(from: reason, to: line.end) }
+    }
+
+    private mutating func parseFields(
+        _ bytes: RawSpan, into fields: borrowing FieldTable, _ limits: HeadLimits
+    ) throws(HeadParseError) {
+        while true {
+            let line = try nextLine(bytes)
+            if line.isEmpty { break }
+            if ByteScanner.byte(bytes, line.start).isWhitespace {
+                try unfold(line, bytes, fields)
+            } else if let field = try field(bytes, line) {
+                guard head.fieldCount < limits.fields else { throw .fault(.tooManyFields) }
+                fields[head.fieldCount] = field
+                head.fieldCount += 1
+                previous = .kept
+                take(field, bytes)
+            } else {
+                previous = .dropped
+            }
+        }
+        head.byteCount = position
+    }
+
+    /// Parses one field line. Returns nil to drop a field whose name is not a token, since no recipient could look it
+    /// up.
+    private func field(_ bytes: RawSpan, _ line: ByteSlice) throws(HeadParseError) -> HeaderField? {
+        guard let colon = line.range.first(where: { ByteScanner.byte(bytes, $0) == .colon }) else {
+            throw .fault(.missingColon)
+        }
+        let name = ByteSlice(from: line.start, to: ByteScanner.trimWhitespace(bytes, from: line.start, to: colon))
+        guard CommaSeparatedList.isToken(bytes, name) else {
+            if LenientFramingFields.resembles(bytes, name) { throw .fault(.invalidFieldName) }
+            return nil
+        }
+        let start = ByteScanner.skipWhitespace(bytes, from: colon &+ 1, to: line.end)
+        let value = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
+        let known = KnownField.classify(bytes, name)
+        guard known == .unknown || ByteScanner.valueEnd(bytes, from: start) >= value.end else {
+            throw .fault(.invalidFieldValue)
+        }
+        return HeaderField(name: name, value: value, known: known)
+    }
+
+    /// Appends a folded line to the previous field's value (RFC 9112 section 5.2). Some recipients treat a folded line
+    /// as a separate field, so it is rejected wherever that difference would matter.
+    private func unfold(_ line: ByteSlice, _ bytes: RawSpan, _ fields: borrowing FieldTable) throws(HeadParseError) {
+        let start = ByteScanner.skipWhitespace(bytes, from: line.start, to: line.end)
+        let text = ByteSlice(from: start, to: ByteScanner.trimWhitespace(bytes, from: start, to: line.end))
+        guard previous != .none, !text.isEmpty, !LenientFramingFields.resembles(bytes, text) else {
+            throw .fault(.foldedField)
+        }
+        guard previous == .kept else { return }
+        let last = head.fieldCount - 1
+        guard fields[last].known == .unknown else { throw .fault(.foldedField) }
+        let value = fields[last].value
+        fields[last].value = ByteSlice(from: value.isEmpty ? text.start : value.start, to: text.end)
+    }
+
+    private mutating func take(_ field: HeaderField, _ bytes: RawSpan) {
+        switch field.known {
+        case .connection:
+            var position = field.value.start
+            while let element = CommaSeparatedList.next(bytes, at: &position, to: field.value.end) {
+                // An element that is not a token cannot name a field, so ignore it.
+                try? connection.add(bytes, element)
+            }
+        case .contentLength: framing.addLengths(bytes, field.value)
+        case .transferEncoding: framing.addCodings(bytes, field.value)
+        case .date: head.hasDate = true
+        case .unknown, .host, .te, .trailer, .upgrade, .http2Settings, .expect, .keepAlive, .proxyConnection,
+            .forwardedFor, .forwardedProto, .forwardedHost, .forwarded, .maxForwards, .traceparent, .tracestate,
+            .clientCertificateSubject, .realIP, .proxyStatement, .imitation, .dropped:
+            break
+        }
+    }
+
+    private mutating func finish(_ method: HTTPMethod) throws(HeadParseError) -> ResponseHead {
+        if head.traits.mayHaveBody(answering: method) {
+            let isChunked = try framing.isChunked(version: head.traits.version)
+            head.setFraming(answering: method, isChunked: isChunked, length: isChunked ? nil : framing.length)
+        } else {
+            // The response has no body, so errors in its framing fields do not matter.
+            head.setFraming(answering: method, isChunked: false, length: framing.lengthOfOtherAnswers)
+        }
+        head.connectionNamesFields = connection.namesFields
+        head.traits.isPersistent = false
+        head.isMended = true
+        return head
+    }
+}
+
+private struct LenientFramingFields {
+    private(set) var length: UInt64?
+    private var endsInChunked = false
+    private var hasOtherCoding = false
+    private var fault: HTTPError?
+
+    /// Parses a Content-Length value, which some servers send as a list that repeats the same length (RFC 9110 section
+    /// 8.6).
+    mutating func addLengths(_ bytes: RawSpan, _ value: ByteSlice) {
+        var position = value.start
+        if value.isEmpty { fault = fault ?? .invalidContentLength }
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            var single = FramingFields()
+            do throws(HeadParseError) {
+                try single.addContentLength(bytes, element)
+            } catch {
+                if case .fault(let found) = error { fault = fault ?? found }
+            }
+            if let length, length != single.contentLength { fault = fault ?? .repeatedContentLength }
+            length = single.contentLength
+        }
+    }
+
+    /// Parses a Transfer-Encoding value. `identity` is ignored, and `chunked` is decoded once however often it is
+    /// listed.
+    mutating func addCodings(_ bytes: RawSpan, _ value: ByteSlice) {
+        var position = value.start
+        if value.isEmpty { fault = fault ?? .invalidTransferEncoding }
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            if element.isEmpty { continue }
+            let isToken = CommaSeparatedList.isToken(bytes, element)
+            if isToken, ByteScanner.matches(bytes, element, "chunked") {
+                endsInChunked = true
+            } else if endsInChunked {
+                fault = fault ?? .chunkedNotLast
+            } else if !isToken || !ByteScanner.matches(bytes, element, "identity") {
+                hasOtherCoding = true
+            }
+        }
+    }
+
+    /// Returns whether the body is chunked, which overrides any Content-Length (RFC 9112 section 6.3). Chunked HTTP/1.0
+    /// is rejected, because only some recipients decode it.
+    func isChunked(version: HTTPVersion) throws(HeadParseError) -> Bool {
+        if let fault { throw .fault(fault) }
+        guard endsInChunked || hasOtherCoding else { return false }
+        guard version == .http11 else { throw .fault(.transferEncodingInHTTP10) }
+        guard !hasOtherCoding else { throw .fault(endsInChunked ? .unsupportedTransferCoding : .chunkedNotLast) }
+        return true
+    }
+
+    /// The Content-Length to forward on a response without a body, such as one to HEAD, or nil if the length is missing
+    /// or ambiguous.
+    var lengthOfOtherAnswers: UInt64? { fault == nil && !endsInChunked && !hasOtherCoding ? length : nil }
+
+    /// Returns whether a recipient that ignores stray characters could read `text` as Content-Length or
+    /// Transfer-Encoding.
+    static func resembles(_ bytes: RawSpan, _ text: ByteSlice) -> Bool {
+        begins(bytes, text, with: "contentlength") || begins(bytes, text, with: "transferencoding")
+    }
+
+    /// Returns whether `text` starts with `name`, ignoring case and all characters other than letters and digits.
+    private static func begins(_ bytes: RawSpan, _ text: ByteSlice, with name: StaticString) -> Bool {
+        var matched = 0
+        for index in text.range where matched < name.utf8CodeUnitCount {
+            let byte = ByteScanner.byte(bytes, index)
+            let letter = byte | 0x20
+            guard letter &- 0x61 < 26 || byte &- 0x30 < 10 else { continue }
+            guard letter == name.utf8Start[matched] else { return false }
+            matched += 1
+        }
+        return matched == name.utf8CodeUnitCount
+    }
+}

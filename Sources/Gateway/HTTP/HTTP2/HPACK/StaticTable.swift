@@ -1,0 +1,72 @@
+/// The HPACK static table (RFC 7541 appendix A).
+struct StaticTable: Sendable {
+    /// The single instance, whose tables are never freed.
+    static let standard = StaticTable()
+    static let count = 61
+
+    private static let fields: [(StaticString, StaticString)] = [
+        (":authority", ""), (":method", "GET"), (":method", "POST"), (":path", "/"), (":path", "/index.html"),
+        (":scheme", "http"), (":scheme", "https"), (":status", "200"), (":status", "204"), (":status", "206"),
+        (":status", "304"), (":status", "400"), (":status", "404"), (":status", "500"), ("accept-charset", ""),
+        ("accept-encoding", "gzip, deflate"), ("accept-language", ""), ("accept-ranges", ""), ("accept", ""),
+        ("access-control-allow-origin", ""), ("age", ""), ("allow", ""), ("authorization", ""), ("cache-control", ""),
+        ("content-disposition", ""), ("content-encoding", ""), ("content-language", ""), ("content-length", ""),
+        ("content-location", ""), ("content-range", ""), ("content-type", ""), ("cookie", ""), ("date", ""),
+        ("etag", ""),
+        ("expect", ""), ("expires", ""), ("from", ""), ("host", ""), ("if-match", ""), ("if-modified-since", ""),
+        ("if-none-match", ""), ("if-range", ""), ("if-unmodified-since", ""), ("last-modified", ""), ("link", ""),
+        ("location", ""), ("max-forwards", ""), ("proxy-authenticate", ""), ("proxy-authorization", ""), ("range", ""),
+        ("referer", ""), ("refresh", ""), ("retry-after", ""), ("server", ""), ("set-cookie", ""),
+        ("strict-transport-security", ""), ("transfer-encoding", ""), ("user-agent", ""), ("vary", ""), ("via", ""),
+        ("www-authenticate", ""),
+    ]
+    private static let places = 256
+
+    /// The entries of the static table by HPACK index, which starts at 1.
+    private nonisolated(unsafe) let entries: UnsafeMutablePointer<HTTP2Field>
+    /// A hash table with linear probing that maps a name to the index of its first entry. An empty bucket holds 0.
+    private nonisolated(unsafe) let firsts: UnsafeMutablePointer<UInt8>
+
+    private init() {
+        entries = .allocate(capacity: Self.count + 1)
+        firsts = .allocate(capacity: Self.places)
+        firsts.initialize(repeating: 0, count: Self.places)
+        for (index, (name, value)) in zip(1..., Self.fields) {
+            let name = UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+            let value = UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount)
+            let field = HTTP2Field(name: name, value: value, role: HTTP2Field.FieldRole(name), isSound: true)
+            (entries + index).initialize(to: field)
+            let hash = HPACKFieldHash.hash(name)
+            guard first(name, hash) == 0 else { continue }
+            var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
+            while firsts[place] != 0 { place = (place + 1) & (Self.places - 1) }
+            firsts[place] = UInt8(index)
+        }
+    }
+
+    @inline(__always)
+    subscript(index: Int) -> HTTP2Field { entries[index] }
+
+    /// Returns the index of the first entry with `name`, whose hash is `hash`, or 0 if there is none.
+    func first(_ name: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
+        var place = Int(truncatingIfNeeded: hash) & (Self.places - 1)
+        while firsts[place] != 0 {
+            if entries[Int(firsts[place])].name.isExactly(name) { return Int(firsts[place]) }
+            place = (place + 1) & (Self.places - 1)
+        }
+        return 0
+    }
+
+    /// Returns the index of the entry that has `value` and the same name as the entry at `index`, or nil if there is
+    /// none.
+    func index(of value: UnsafeRawBufferPointer, from index: Int) -> Int? {
+        var index = index
+        while !entries[index].value.isEmpty {
+            if entries[index].value.isExactly(value) { return index }
+            let name = entries[index].name
+            index += 1
+            guard index <= Self.count, entries[index].name.isExactly(name) else { return nil }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,108 @@
+import Glibc
+
+/// The part of an HTTP/1.1 message that a worker will write next on an HTTP/2 stream.
+enum OutboundBodyState {
+    /// The request head or the final response head has not been written yet.
+    case unbegun
+    case counted(UInt64)
+    case chunked
+    /// Bytes are passed through unframed until the worker ends the stream.
+    case tunnel
+    case complete
+}
+
+/// Translates the HTTP/1.1 response head that a worker wrote into HTTP/2 fields (RFC 9113 section 8.3.2).
+/// Connection-specific fields are dropped.
+struct HTTP1ToHTTP2Response {
+    private(set) var status: UInt16 = 0
+    private(set) var body = OutboundBodyState.complete
+    private(set) var byteCount = 0
+    private var length: UInt64?
+    private var isChunked = false
+    private var accept = UnsafeRawBufferPointer.empty
+
+    /// Translates the HTTP/1.1 response head in `bytes` into `fields`, starting with `:status`. Returns nil if `bytes`
+    /// does not start with a status line.
+    ///
+    /// - Parameters:
+    ///   - traits: The traits of the request.
+    ///   - key: The key that the backend must have accepted if the request is for a WebSocket.
+    init?(
+        _ bytes: UnsafeRawBufferPointer, to form: HTTP2ToHTTP1Request.StreamTraits, key: WebSocketKey?,
+        into fields: inout HTTP2FieldList
+    ) {
+        // The gateway wrote the status line itself as `HTTP/1.1 200 Reason`, so the code is at a fixed offset.
+        guard bytes.count > 15, let lineFeed = memchr(bytes.baseAddress!, 0x0a, bytes.count) else { return nil }
+        let code = UnsafeRawBufferPointer(rebasing: bytes[9..<12])
+        status = code.reduce(0) { $0 * 10 + UInt16($1 &- 0x30) }
+        fields.clear()
+        fields.add(":status", code)
+        var lines = FieldLineIterator(bytes, from: UnsafeRawPointer(lineFeed) - bytes.baseAddress! + 1)
+        while let (name, value) = lines.next() {
+            if goesOn(name, value, form) { fields.add(name, value) }
+        }
+        byteCount = lines.position
+        decideBody(form, key, &fields)
+    }
+
+    var isInterim: Bool { status < 200 }
+
+    @inline(__always)
+    private mutating func goesOn(
+        _ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ form: HTTP2ToHTTP1Request.StreamTraits
+    ) -> Bool {
+        switch name.count {
+        case 7: return !name.isWord("upgrade")
+        case 10: return !name.isWord("connection") && !name.isWord("keep-alive")
+        case 14:
+            if name.isWord("content-length") { length = value.reduce(0) { $0 &* 10 &+ UInt64($1 &- 0x30) } }
+        case 16: return !name.isWord("proxy-connection")
+        case 17 where name.isWord("transfer-encoding"):
+            isChunked = true
+            return false
+        case 20 where form.isTunnel && name.isWord("sec-websocket-accept"):
+            accept = value
+            return false
+        default: break
+        }
+        return true
+    }
+
+    private mutating func decideBody(
+        _ form: HTTP2ToHTTP1Request.StreamTraits, _ key: WebSocketKey?, _ fields: inout HTTP2FieldList
+    ) {
+        if form.isTunnel, status == 101 || 200..<300 ~= status {
+            decideTunnel(key, &fields)
+        } else if status < 200 {
+            body = .unbegun
+        } else if form.isHead || status == 204 || status == 304 {
+            body = .complete
+        } else if isChunked {
+            body = .chunked
+        } else if let length, length > 0 {
+            body = .counted(length)
+        }
+    }
+
+    /// Maps a valid WebSocket 101 response to 200. In HTTP/2 any 2xx status opens the tunnel, so other successful
+    /// responses from the backend become 502.
+    private mutating func decideTunnel(_ key: WebSocketKey?, _ fields: inout HTTP2FieldList) {
+        if status == 101, key?.isAccepted(by: accept) == true {
+            (status, body) = (200, .tunnel)
+            fields.setValue("200", at: 0)
+        } else {
+            (status, body) = (502, .complete)
+            fields.clear()
+            fields.add(":status", "502")
+        }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Returns whether this field name equals `lowercaseName`, ignoring case. The name must not be empty.
+    @inline(__always)
+    func isWord(_ word: StaticString) -> Bool {
+        self[0] | 0x20 == word.utf8Start[0]
+            && isSame(as: UnsafeRawBufferPointer(start: word.utf8Start, count: word.utf8CodeUnitCount))
+    }
+}

@@ -1,0 +1,57 @@
+/// The fields of one message, collected for HPACK encoding. Names and values are referenced, not copied.
+package struct HTTP2FieldList {
+    struct Field {
+        var name: UnsafeRawBufferPointer
+        var value: UnsafeRawBufferPointer
+    }
+
+    private var storage = UnsafeMutableBufferPointer<Field>.allocate(capacity: 256)
+    private(set) var count = 0
+    private var textBytes = 0
+
+    package init() {}
+
+    package func deallocate() { storage.deallocate() }
+
+    @inline(__always)
+    subscript(index: Int) -> Field { storage[index] }
+
+    package var roomForHead: Int { textBytes + (count + 1) * HPACKEncoder.overhead }
+
+    @inline(__always)
+    package mutating func clear() { (count, textBytes) = (0, 0) }
+
+    @inline(__always)
+    package mutating func add(_ name: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        if count == storage.count { grow() }
+        (storage.baseAddress! + count).initialize(to: Field(name: name, value: value))
+        count &+= 1
+        textBytes &+= name.count &+ value.count
+    }
+
+    @inline(__always)
+    mutating func add(_ name: StaticString, _ value: UnsafeRawBufferPointer) {
+        add(UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), value)
+    }
+
+    mutating func add(_ name: StaticString, _ value: StaticString) {
+        add(name, UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount))
+    }
+
+    mutating func setValue(_ value: UnsafeRawBufferPointer, at index: Int) {
+        precondition(index < count, "the field must have been added already")
+        textBytes += value.count - storage[index].value.count
+        storage[index].value = value
+    }
+
+    mutating func setValue(_ value: StaticString, at index: Int) {
+        setValue(UnsafeRawBufferPointer(start: value.utf8Start, count: value.utf8CodeUnitCount), at: index)
+    }
+
+    private mutating func grow() {
+        let larger = UnsafeMutableBufferPointer<Field>.allocate(capacity: 2 * storage.count)
+        _ = larger.update(fromContentsOf: storage)
+        storage.deallocate()
+        storage = larger
+    }
+}

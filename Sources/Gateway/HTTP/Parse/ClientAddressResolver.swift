@@ -1,0 +1,166 @@
+import Glibc
+import Posix
+
+/// Determines the original client of a request that came through trusted proxies.
+package enum ClientAddressResolver {
+    /// Returns the nearest address in the chain of hops that is not a trusted proxy, walking back from `peer`.
+    ///
+    /// Claims that an untrusted hop makes about earlier hops are ignored. An element that is not an address, such as
+    /// `unknown`, counts as a hidden untrusted hop, and the trusted proxy after it is returned as the best known
+    /// address.
+    package static func find(
+        from peer: IPAddress, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int,
+        in field: ClientAddressField, trusted: UnsafeBufferPointer<IPNetwork>
+    ) -> IPAddress {
+        path(source, fields, count: count, in: field, trusted: trusted).client ?? peer
+    }
+
+    /// Returns whether a trusted proxy reports that the client used HTTPS. In a Forwarded field, the element that
+    /// describes the client decides.
+    static func isHTTPS(
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
+        trusted: UnsafeBufferPointer<IPNetwork>
+    ) -> Bool {
+        switch field {
+        case .forwarded: return path(source, fields, count: count, in: field, trusted: trusted).isHTTPS
+        case .xForwardedFor:
+            for index in 0..<count where fields[index].known == .forwardedProto {
+                return source.equals(fields[index].value, "https")
+            }
+            return false
+        }
+    }
+
+    /// Returns the address in X-Real-IP. This field is trusted only from other nodes of the cluster.
+    static func realIP(_ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int) -> IPAddress? {
+        for index in 0..<count where fields[index].known == .realIP {
+            return HopAddressParser.parse(source.bytes, fields[index].value)
+        }
+        return nil
+    }
+
+    @inline(__always)
+    private static func path(
+        _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, count: Int, in field: ClientAddressField,
+        trusted: UnsafeBufferPointer<IPNetwork>
+    ) -> ForwardedHopChain {
+        let bytes = source.bytes
+        var path = ForwardedHopChain(trusted: trusted)
+        for index in 0..<count {
+            let value = fields[index].value
+            switch (field, fields[index].known) {
+            case (.xForwardedFor, .forwardedFor): path.addList(bytes, value)
+            case (.forwarded, .forwarded): path.addElements(bytes, value)
+            default: continue
+            }
+        }
+        return path
+    }
+}
+
+/// Scans the forwarded hops from left to right. It remembers only the last untrusted hop or, if that hop hides its
+/// address, the one after it.
+private struct ForwardedHopChain {
+    let trusted: UnsafeBufferPointer<IPNetwork>
+    /// The best candidate for the client's address so far. If it is nil, the next hop is taken whether it is trusted or
+    /// not.
+    private(set) var client: IPAddress?
+    /// True if the last untrusted hop used HTTPS, even if that hop hides its address.
+    private(set) var isHTTPS = false
+    private var isEmpty = true
+
+    init(trusted: UnsafeBufferPointer<IPNetwork>) { self.trusted = trusted }
+
+    private mutating func add(_ hop: IPAddress?, isHTTPS: Bool = false) {
+        let isTrusted = hop.map { hop in trusted.contains { $0.contains(hop) } } ?? false
+        if client == nil || !isTrusted { client = hop }
+        if isEmpty || !isTrusted { self.isHTTPS = isHTTPS }
+        isEmpty = false
+    }
+
+    mutating func addList(_ bytes: RawSpan, _ value: ByteSlice) {
+        var position = value.start
+        while let element = CommaSeparatedList.next(bytes, at: &position, to: value.end) {
+            if !element.isEmpty { add(HopAddressParser.parse(bytes, element)) }
+        }
+    }
+
+    /// Adds the hops of a Forwarded value (RFC 7239 section 4), such as `for=192.0.2.7;proto=http,
+    /// for="[2001:db8::1]:80"`.
+    ///
+    /// Quoting requires parsing from the left. A malformed element hides all hops up to the end of the value, because a
+    /// client could have opened a quote that swallows what a proxy appended.
+    mutating func addElements(_ bytes: RawSpan, _ value: ByteSlice) {
+        var reader = ForwardedFieldParser(position: value.start, end: value.end)
+        while reader.position < reader.end {
+            switch reader.element(bytes) {
+            case .hop(let node): add(node.flatMap { HopAddressParser.parse(bytes, $0) }, isHTTPS: reader.isHTTPS)
+            case .escapedHop(let node): add(HopAddressParser.parse(escaped: bytes, node), isHTTPS: reader.isHTTPS)
+            case .empty: break
+            case .malformed: return add(nil)
+            }
+        }
+    }
+}
+
+/// Parses a hop's address in the forms that proxies write: `192.0.2.7`, `192.0.2.7:80`, `2001:db8::1`, `[2001:db8::1]`
+/// and `[2001:db8::1]:80`.
+private enum HopAddressParser {
+    /// Parses an address from a quoted string that contains backslash escapes (RFC 9110 section 5.6.4).
+    static func parse(escaped bytes: RawSpan, _ slice: ByteSlice) -> IPAddress? {
+        // 64 bytes are enough for an IPv6 address with brackets and a port.
+        var text = InlineArray<64, UInt8>(repeating: 0)
+        var count = 0
+        var index = slice.start
+        while index < slice.end {
+            if ByteScanner.byte(bytes, index) == .backslash { index += 1 }
+            guard count < text.count else { return nil }
+            text[count] = ByteScanner.byte(bytes, index)
+            count += 1
+            index += 1
+        }
+        return parse(text.span.bytes, ByteSlice(offset: 0, count: count))
+    }
+
+    static func parse(_ bytes: RawSpan, _ slice: ByteSlice) -> IPAddress? {
+        guard !slice.isEmpty else { return nil }
+        if ByteScanner.byte(bytes, slice.start) == UInt8(ascii: "[") {
+            guard let close = index(of: UInt8(ascii: "]"), bytes, slice.start + 1, slice.end),
+                close + 1 == slice.end || isPort(bytes, close + 1, slice.end)
+            else { return nil }
+            return numeric(bytes, slice.start + 1, close, AF_INET6)
+        }
+        guard let colon = index(of: .colon, bytes, slice.start, slice.end) else {
+            return numeric(bytes, slice.start, slice.end, AF_INET)
+        }
+        if isPort(bytes, colon, slice.end), let address = numeric(bytes, slice.start, colon, AF_INET) {
+            return address
+        }
+        return numeric(bytes, slice.start, slice.end, AF_INET6)
+    }
+
+    private static func index(of byte: UInt8, _ bytes: RawSpan, _ start: Int, _ end: Int) -> Int? {
+        var index = start
+        while index < end {
+            if ByteScanner.byte(bytes, index) == byte { return index }
+            index += 1
+        }
+        return nil
+    }
+
+    /// Returns whether the range is a colon followed by one to five digits or by an obfuscated port (RFC 7239 section
+    /// 6.3).
+    private static func isPort(_ bytes: RawSpan, _ start: Int, _ end: Int) -> Bool {
+        guard start < end, ByteScanner.byte(bytes, start) == .colon else { return false }
+        if start + 2 < end, ByteScanner.byte(bytes, start + 1) == UInt8(ascii: "_") {
+            return ByteScanner.tokenEnd(bytes, from: start + 1) >= end
+        }
+        guard 1...5 ~= end - start - 1 else { return false }
+        for index in (start + 1)..<end where ByteScanner.byte(bytes, index) &- 0x30 > 9 { return false }
+        return true
+    }
+
+    private static func numeric(_ bytes: RawSpan, _ start: Int, _ end: Int, _ family: Int32) -> IPAddress? {
+        IPAddressParser.parse(bytes, ByteSlice(from: start, to: end), family)
+    }
+}

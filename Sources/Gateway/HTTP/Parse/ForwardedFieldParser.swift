@@ -1,0 +1,83 @@
+/// Parses the elements of a Forwarded field (RFC 7239 section 4).
+struct ForwardedFieldParser {
+    enum Element {
+        /// An element with the unquoted value of its `for` parameter, or nil if it has no such parameter.
+        case hop(ByteSlice?)
+        /// An element whose `for` value still contains backslash escapes.
+        case escapedHop(ByteSlice)
+        /// An empty list element between two commas (RFC 9110 section 5.6.1.2).
+        case empty
+        case malformed
+    }
+
+    private(set) var position: Int
+    let end: Int
+    /// True if the most recently parsed element has `proto=https`.
+    private(set) var isHTTPS = false
+
+    init(position: Int, end: Int) {
+        self.position = position
+        self.end = end
+    }
+
+    /// Parses one element and the comma after it. Empty parameters between semicolons are allowed.
+    mutating func element(_ bytes: RawSpan) -> Element {
+        var element = Element.empty
+        isHTTPS = false
+        while true {
+            position = ByteScanner.skipWhitespace(bytes, from: position, to: end)
+            if position < end, !isSeparator(ByteScanner.byte(bytes, position)) {
+                guard let parameter = parameter(bytes) else { return .malformed }
+                switch (parameter, element) {
+                case (.hop(nil), .empty): element = parameter
+                case (.hop(nil), _): break
+                case (_, .empty), (_, .hop(nil)): element = parameter
+                case (_, _): return .malformed
+                }
+                position = ByteScanner.skipWhitespace(bytes, from: position, to: end)
+            }
+            if position == end { return element }
+            let separator = ByteScanner.byte(bytes, position)
+            guard isSeparator(separator) else { return .malformed }
+            position += 1
+            if separator == .comma { return element }
+        }
+    }
+
+    private func isSeparator(_ byte: UInt8) -> Bool { byte == .comma || byte == .semicolon }
+
+    /// Parses one `name=value` parameter and returns the hop that it names, if any. Returns nil if the parameter is
+    /// malformed.
+    private mutating func parameter(_ bytes: RawSpan) -> Element? {
+        let nameEnd = min(ByteScanner.tokenEnd(bytes, from: position), end)
+        let name = ByteSlice(from: position, to: nameEnd)
+        guard !name.isEmpty, nameEnd < end, ByteScanner.byte(bytes, nameEnd) == UInt8(ascii: "=") else { return nil }
+        position = nameEnd + 1
+        var isEscaped = false
+        guard let value = value(bytes, &isEscaped) else { return nil }
+        if ByteScanner.matches(bytes, name, "proto") { isHTTPS = ByteScanner.matches(bytes, value, "https") }
+        guard ByteScanner.matches(bytes, name, "for") else { return .hop(nil) }
+        return isEscaped ? .escapedHop(value) : .hop(value)
+    }
+
+    /// Parses a token or a quoted string (RFC 9110 section 5.6.4).
+    private mutating func value(_ bytes: RawSpan, _ isEscaped: inout Bool) -> ByteSlice? {
+        guard position < end, ByteScanner.byte(bytes, position) == .doubleQuote else {
+            let start = position
+            position = min(ByteScanner.tokenEnd(bytes, from: position), end)
+            return position > start ? ByteSlice(from: start, to: position) : nil
+        }
+        let start = position + 1
+        var index = start
+        while index < end, ByteScanner.byte(bytes, index) != .doubleQuote {
+            if ByteScanner.byte(bytes, index) == .backslash {
+                isEscaped = true
+                index += 1
+            }
+            index += 1
+        }
+        guard index < end else { return nil }
+        position = index + 1
+        return ByteSlice(from: start, to: index)
+    }
+}

@@ -1,0 +1,69 @@
+/// A field in which a proxy tells a backend what the backend cannot see: the client's original port, scheme, path or
+/// identity.
+///
+/// The list contains the fields that servers, frameworks and their middleware trust by default, not the fields that
+/// proxies send. It includes everything that starts with `X-Forwarded-`, because such fields also carry user names and
+/// certificates.
+enum ProxyAssertedField {
+    /// The field reports the scheme, host, port or path that the client originally requested.
+    case url
+    /// The field names a machine on the request's path, as X-Forwarded-For does.
+    case hop
+    /// The field may identify the client. Unrecognized `X-Forwarded-*` fields fall into this category.
+    case identity
+
+    /// Categorizes a field for whose name `matches` returns true.
+    init(_ name: ByteSlice, of source: UnsafeRawBufferPointer) {
+        if Self.urlNames.contains(where: { source.equals(name, $0) }) {
+            self = .url
+        } else {
+            self = Self.hopNames.contains { source.equals(name, $0) } ? .hop : .identity
+        }
+    }
+
+    private static let urlNames: [StaticString] = [
+        "x-forwarded-port", "x-forwarded-prefix", "x-forwarded-scheme", "x-forwarded-protocol", "x-forwarded-ssl",
+        "x-forwarded-path", "x-forwarded-uri", "x-scheme", "x-url-scheme", "front-end-https", "x-proxied-https",
+        "script-name", "path-info", "x-original-url", "x-rewrite-url",
+    ]
+
+    private static let hopNames: [StaticString] = [
+        "x-forwarded-server", "x-forwarded-by", "client-ip", "x-client-ip", "true-client-ip", "x-cluster-client-ip",
+    ]
+
+    @inline(__always)
+    static func matches(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+        switch name.count {
+        case 0..<5: false
+        // CGI exposes a Proxy field as HTTP_PROXY, which programs then use as the proxy for their own requests
+        // (httpoxy).
+        case 5: ByteScanner.matches(bytes, name, "proxy")
+        case 8: ByteScanner.matches(bytes, name, "x-scheme")
+        case 9: ByteScanner.matches(bytes, name, "client-ip") || ByteScanner.matches(bytes, name, "path-info")
+        case 11: elevenLetters(bytes, name)
+        case 12: ByteScanner.matches(bytes, name, "x-url-scheme")
+        default: name.count > 12 && longer(bytes, name)
+        }
+    }
+
+    @inline(__always)
+    private static func elevenLetters(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+        ByteScanner.matches(bytes, name, "x-client-ip") || ByteScanner.matches(bytes, name, "script-name")
+            || ByteScanner.matches(bytes, name, "remote-user")
+    }
+
+    @inline(__always)
+    private static func longer(_ bytes: RawSpan, _ name: ByteSlice) -> Bool {
+        if ByteScanner.matches(bytes, ByteSlice(offset: name.start, count: 12), "x-forwarded-") { return true }
+        switch name.count {
+        case 13: return ByteScanner.matches(bytes, name, "x-rewrite-url")
+        case 14: return ByteScanner.matches(bytes, name, "x-original-url") || ByteScanner.matches(bytes, name, "true-client-ip")
+        case 15:
+            return ByteScanner.matches(bytes, name, "front-end-https") || ByteScanner.matches(bytes, name, "x-proxied-https")
+                || ByteScanner.matches(bytes, name, "x-consumer-name")
+        case 17: return ByteScanner.matches(bytes, name, "x-consumer-groups")
+        case 19: return ByteScanner.matches(bytes, name, "x-cluster-client-ip")
+        default: return false
+        }
+    }
+}

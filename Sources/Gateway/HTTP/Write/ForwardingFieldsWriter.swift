@@ -1,0 +1,134 @@
+import Posix
+
+/// Writes the fields that tell a backend about the client: X-Real-IP, X-Forwarded-For, X-Forwarded-Proto,
+/// X-Forwarded-Host and Forwarded (RFC 7239).
+///
+/// Values from an untrusted peer are dropped. For a trusted peer, the configured field is preserved and extended, and
+/// the other one is still dropped because a client may have written it. X-Real-IP and X-Forwarded-* are always written,
+/// and Forwarded is written if the request had it, so that a backend never sees a forged value.
+enum ForwardingFieldsWriter {
+    @inline(__always)
+    static func write(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ context: ForwardingContext, to output: inout HeadWriter
+    ) {
+        if context.isFromNode { return copyAll(head, source, fields, &output) }
+        output.write("X-Real-IP: ")
+        output.write(context.client)
+        output.write("\r\n")
+        if context.trustedField == .xForwardedFor {
+            return continueList(head, source, fields, context, &output)
+        }
+        output.write("X-Forwarded-For: ")
+        output.write(context.client)
+        output.write("\r\n")
+        let isHTTPSAtProxy =
+            context.trustedField == .forwarded
+            && ClientAddressResolver.isHTTPS(
+                source, fields, count: head.fieldCount, in: .forwarded, trusted: context.forwardedProxies)
+        writeProto(isHTTPSAtProxy ? .https : context.scheme, &output)
+        writeHost(head, source, &output)
+        if head.hasForwarded { writeForwarded(head, source, fields, context, &output) }
+    }
+
+    @inline(never)
+    private static func copyAll(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ output: inout HeadWriter
+    ) {
+        let all: InlineArray<5, KnownField> = [.realIP, .forwardedFor, .forwardedProto, .forwardedHost, .forwarded]
+        for index in all.indices { _ = copyLines(of: all[index], head, source, fields, &output) }
+    }
+
+    /// Appends the trusted peer to X-Forwarded-For, and preserves the scheme and host that the peer reported.
+    private static func continueList(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ context: ForwardingContext, _ output: inout HeadWriter
+    ) {
+        output.write("X-Forwarded-For: ")
+        copyValues(of: .forwardedFor, head, source, fields, &output)
+        output.write(context.peer)
+        output.write("\r\n")
+        if !copyLines(of: .forwardedProto, head, source, fields, &output) { writeProto(context.scheme, &output) }
+        if !copyLines(of: .forwardedHost, head, source, fields, &output) { writeHost(head, source, &output) }
+        if head.hasForwarded { writeForwarded(head, source, fields, context, &output) }
+    }
+
+    private static func writeProto(_ scheme: ForwardingContext.Scheme, _ output: inout HeadWriter) {
+        switch scheme {
+        case .http: output.write("X-Forwarded-Proto: http\r\n")
+        case .https: output.write("X-Forwarded-Proto: https\r\n")
+        }
+    }
+
+    private static func writeHost(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ output: inout HeadWriter
+    ) {
+        guard !head.authority.isEmpty else { return }
+        output.write("X-Forwarded-Host: ")
+        output.write(head.authority, of: source)
+        output.write("\r\n")
+    }
+
+    /// Writes a Forwarded field with an element for this hop. Earlier elements are preserved if the peer is trusted for
+    /// this field.
+    private static func writeForwarded(
+        _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ context: ForwardingContext, _ output: inout HeadWriter
+    ) {
+        let keeps = context.trustedField == .forwarded
+        output.write("Forwarded: ")
+        if keeps { copyValues(of: .forwarded, head, source, fields, &output) }
+        let address = keeps ? context.peer : context.client
+        output.write(address.isIPv4 ? "for=" : "for=\"[")
+        output.write(address)
+        if !address.isIPv4 { output.write("]\"") }
+        if !head.authority.isEmpty {
+            // An authority cannot contain quotes or backslashes, so it needs no escaping.
+            output.write(";host=\"")
+            output.write(head.authority, of: source)
+            output.write("\"")
+        }
+        switch context.scheme {
+        case .http: output.write(";proto=http\r\n")
+        case .https: output.write(";proto=https\r\n")
+        }
+    }
+
+    /// Writes the values of all lines of a field as one list, with a comma after each value.
+    private static func copyValues(
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ output: inout HeadWriter
+    ) {
+        for index in 0..<head.fieldCount where counts(fields[index], known, head, source, fields) {
+            output.write(fields[index].value, of: source)
+            output.write(", ")
+        }
+    }
+
+    /// Copies all lines of a field. Returns false if there are none.
+    private static func copyLines(
+        of known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable,
+        _ output: inout HeadWriter
+    ) -> Bool {
+        var isThere = false
+        for index in 0..<head.fieldCount where counts(fields[index], known, head, source, fields) {
+            isThere = true
+            output.write(fields[index].name, of: source)
+            output.write(": ")
+            output.write(fields[index].value, of: source)
+            output.write("\r\n")
+        }
+        return isThere
+    }
+
+    /// Returns whether `field` is of the kind `known`, has a value, and is not named in Connection.
+    private static func counts(
+        _ field: HeaderField, _ known: KnownField, _ head: RequestHead, _ source: UnsafeRawBufferPointer,
+        _ fields: borrowing FieldTable
+    ) -> Bool {
+        guard field.known == known, !field.value.isEmpty else { return false }
+        return !head.connectionNamesFields
+            || !FieldForwarder.connectionNames(field.name, source, fields, count: head.fieldCount)
+    }
+}

@@ -1,0 +1,66 @@
+import Posix
+import Raft
+
+extension LiveDocument {
+    /// A rate limit key that is close to its limit or has exceeded it.
+    package struct LimitedKey: Codable, Sendable {
+        package var limit: String
+        /// The value by which requests are counted: a client address, a route or a header value.
+        package var subject: String
+        package var requestsPerMinute: Int
+        /// The requests per minute that got 429, or would have if the limit were not a dry run.
+        package var refusedPerMinute: Int
+
+        package init(limit: String, subject: String, requestsPerMinute: Int, refusedPerMinute: Int) {
+            self.limit = limit
+            self.subject = subject
+            self.requestsPerMinute = requestsPerMinute
+            self.refusedPerMinute = refusedPerMinute
+        }
+    }
+}
+
+extension StatusSources {
+    /// The busiest rate limit keys, summed over all nodes and sorted by rejected requests in descending order.
+    var limitedKeys: [LiveDocument.LimitedKey] {
+        var sums: [[String]: LiveDocument.LimitedKey] = [:]
+        for key in directory.members.flatMap({ busyKeys(of: $0.id) }) {
+            let known = sums[[key.limit, key.subject]]
+            sums[[key.limit, key.subject]] = LiveDocument.LimitedKey(
+                limit: key.limit, subject: key.subject,
+                requestsPerMinute: (known?.requestsPerMinute ?? 0) + Int(key.requests),
+                refusedPerMinute: (known?.refusedPerMinute ?? 0) + Int(key.refused))
+        }
+        let sorted = sums.values.sorted { one, other in
+            if one.refusedPerMinute != other.refusedPerMinute { return one.refusedPerMinute > other.refusedPerMinute }
+            if one.requestsPerMinute != other.requestsPerMinute {
+                return one.requestsPerMinute > other.requestsPerMinute
+            }
+            return (one.limit, one.subject) < (other.limit, other.subject)
+        }
+        return Array(sorted.prefix(BusyKeySketch.Limit.keys))
+    }
+
+    private func busyKeys(of id: NodeID) -> [BusyRateLimitKey] {
+        if id == node { return ownSupplement.busyKeys }
+        return isAlive(id) ? sightings[id]?.supplement.busyKeys ?? [] : []
+    }
+}
+
+extension BusyRateLimitKey: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        limit = try reader.readText("limit", limit: BusyKeySketch.Limit.textBytes)
+        // Each invalid UTF-8 byte in the key has become a three-byte replacement character, so allow three times the
+        // length.
+        subject = try reader.readText("limited key", limit: 3 * BusyKeySketch.Limit.textBytes)
+        requests = try reader.read()
+        refused = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(limit)
+        writer.write(subject)
+        writer.write(requests)
+        writer.write(refused)
+    }
+}

@@ -1,0 +1,130 @@
+import Posix
+
+/// Builds a metrics page in the Prometheus text exposition format, version 0.0.4.
+///
+/// The format requires all samples of a metric family to be contiguous, which `family` ensures.
+package struct PrometheusTextWriter {
+    package enum Kind: String, Sendable {
+        case counter
+        case gauge
+        case histogram
+    }
+
+    package struct Sample: Sendable {
+        package var labels: [(name: String, value: String)]
+        package var value: Double
+
+        package init(_ value: Double, _ labels: (name: String, value: String)...) {
+            self.value = value
+            self.labels = labels
+        }
+    }
+
+    package private(set) var text = ""
+
+    /// The size of a typical page in bytes. It is reserved up front to avoid reallocations.
+    private static let ordinaryBytes = 96 << 10
+
+    package init() { text.reserveCapacity(Self.ordinaryBytes) }
+
+    /// Writes a metric family, or nothing if `samples` is empty. `help` should be one sentence.
+    package mutating func family(_ name: String, _ kind: Kind, _ help: String, _ samples: [Sample]) {
+        if samples.isEmpty { return }
+        begin(name, kind, help)
+        for sample in samples {
+            text += name
+            if !sample.labels.isEmpty {
+                text += "{"
+                for (index, label) in sample.labels.enumerated() {
+                    if index > 0 { text += "," }
+                    text += Self.printed(label)
+                }
+                text += "}"
+            }
+            text += " "
+            text += Self.number(sample.value)
+            text += "\n"
+        }
+    }
+
+    package mutating func counter(_ name: String, _ help: String, _ value: some BinaryInteger) {
+        family(name, .counter, help, [Sample(Double(value))])
+    }
+
+    package mutating func gauge(_ name: String, _ help: String, _ value: some BinaryInteger) {
+        family(name, .gauge, help, [Sample(Double(value))])
+    }
+
+    private mutating func begin(_ name: String, _ kind: Kind, _ help: String) {
+        text += "# HELP \(name) \(Self.escaped(help))\n# TYPE \(name) \(kind.rawValue)\n"
+    }
+
+    private static func printed(_ label: (name: String, value: String)) -> String {
+        let value = escaped(label.value)
+        let isPlain = !value.utf8.contains(UInt8(ascii: "\""))
+        return "\(label.name)=\"\(isPlain ? value : value.replacing("\"", with: "\\\""))\""
+    }
+
+    /// Escapes backslashes and newlines, as required for HELP text and label values. Label values also need their
+    /// quotes escaped.
+    private static func escaped(_ text: String) -> String {
+        // Hardly any text needs escaping, and scanning is much cheaper than replacing.
+        if text.utf8.allSatisfy({ $0 != UInt8(ascii: "\\") && $0 != UInt8(ascii: "\n") }) { return text }
+        return text.replacing("\\", with: "\\\\").replacing("\n", with: "\\n")
+    }
+
+    /// Formats a sample value. Integers are written without the `.0` that Swift would print.
+    private static func number(_ value: Double) -> String {
+        if let whole = Int64(exactly: value) { return String(whole) }
+        return value.isNaN ? "NaN" : value.isInfinite ? (value < 0 ? "-Inf" : "+Inf") : "\(value)"
+    }
+}
+
+extension PrometheusTextWriter {
+    /// Writes a family of latency histograms in seconds, with one labeled histogram per entry.
+    package mutating func histograms(
+        _ name: String, _ help: String, _ entries: [(labels: [(name: String, value: String)], times: LatencyHistogram)]
+    ) {
+        histograms(
+            name, help,
+            entries.map { labels, times in
+                var next = 0
+                let counts = Self.bounds.map { bound in
+                    defer { next = bound.bucket + 1 }
+                    return times.counts[next...bound.bucket].reduce(0, &+)
+                }
+                return (labels, counts + [times.counts[next...].reduce(0, &+)], times.sum)
+            }, bounds: Self.bounds.map(\.label))
+    }
+
+    /// Writes a family of histograms with explicit `bounds` in seconds. Each entry has one count per bound and a final
+    /// count for `+Inf`.
+    package mutating func histograms(
+        _ name: String, _ help: String,
+        _ entries: [(labels: [(name: String, value: String)], counts: [UInt64], sum: Nanoseconds)], bounds: [String]
+    ) {
+        if entries.isEmpty { return }
+        begin(name, .histogram, help)
+        for (labels, counts, sum) in entries {
+            let common = labels.map(Self.printed).joined(separator: ",")
+            let prefix = "\(name)_bucket{\(common)\(common.isEmpty ? "" : ",")le=\""
+            var total: UInt64 = 0
+            for (bound, count) in zip(bounds + ["+Inf"], counts) {
+                total += count
+                text += prefix
+                text += bound
+                text += "\"} \(total)\n"
+            }
+            let suffix = common.isEmpty ? "" : "{\(common)}"
+            text += "\(name)_sum\(suffix) \(sum.seconds)\n\(name)_count\(suffix) \(total)\n"
+        }
+    }
+
+    /// The exported bucket bounds, from 0.1 ms to 17 s. To keep the page short, only two of the eight recorded buckets
+    /// per power of two are exported.
+    private static let bounds: [(bucket: Int, label: String)] = (0..<LatencyBuckets.count).compactMap { bucket in
+        guard bucket % 4 == 0, let bound = LatencyBuckets.bound(bucket) else { return nil }
+        guard bound >= .microseconds(50), bound < .seconds(20) else { return nil }
+        return (bucket, "\(bound.seconds)")
+    }
+}

@@ -1,0 +1,80 @@
+import Posix
+import Synchronization
+import TLS
+
+/// Caches recently verified passwords, so that not every request has to wait for the slow password hash.
+///
+/// An entry is a fast hash, keyed per process, of the password together with the consumer's stored hash. Changing or
+/// removing a password therefore takes effect immediately. A `PasswordChecker` owns the memory, so that requests need
+/// no reference counting.
+package struct VerifiedPasswordCache: @unchecked Sendable {
+    private struct Entry {
+        var digest = SecretDigest(SecretDigest.InlineWords())
+        var end = Instant.zero
+    }
+
+    private struct Bucket {
+        var places = InlineArray<4, Entry>(repeating: Entry())
+    }
+
+    private static let groupCount = 1024
+    private static let time = Nanoseconds.seconds(60)
+
+    /// The buckets of the cache, each with its own lock.
+    private let groups: UnsafeMutablePointer<Mutex<Bucket>>
+    private let key: SecretDigest
+
+    package init() {
+        var words = SecretDigest.InlineWords()
+        (words.first, words.second) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
+        (words.third, words.fourth) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
+        key = SecretDigest(words)
+        groups = .allocate(capacity: Self.groupCount)
+        for index in 0..<Self.groupCount { (groups + index).initialize(to: Mutex(Bucket())) }
+    }
+
+    package func deallocate() {
+        groups.deinitialize(count: Self.groupCount)
+        groups.deallocate()
+    }
+
+    /// Returns the cache key for a presented password.
+    ///
+    /// - Parameters:
+    ///   - hash: The digest of the consumer's stored password hash.
+    ///   - buffer: Scratch space that is large enough for the process's key, `hash` and `password` together.
+    func digest(
+        of password: UnsafeRawBufferPointer, for hash: SecretDigest, in buffer: UnsafeMutableRawBufferPointer
+    ) -> SecretDigest {
+        var output = HeadWriter(buffer)
+        withUnsafeBytes(of: key) { output.write($0) }
+        withUnsafeBytes(of: hash) { output.write($0) }
+        output.write(password)
+        return SecretDigest(of: UnsafeRawBufferPointer(rebasing: buffer[..<output.end]))
+    }
+
+    private func group(of digest: SecretDigest) -> UnsafeMutablePointer<Mutex<Bucket>> {
+        groups + Int(digest.words.first % UInt64(Self.groupCount))
+    }
+
+    package func contains(_ digest: SecretDigest, at now: Instant) -> Bool {
+        group(of: digest).pointee.withLock { group in
+            // An expired entry can hold the same digest as a live one, so check every match.
+            for index in group.places.indices where group.places[index].digest == digest {
+                if group.places[index].end > now { return true }
+            }
+            return false
+        }
+    }
+
+    /// Caches a verified password, evicting the entry of its bucket that expires first.
+    package func insert(_ digest: SecretDigest, at now: Instant) {
+        group(of: digest).pointee.withLock { group in
+            var oldest = 0
+            for index in group.places.indices {
+                if group.places[index].end < group.places[oldest].end { oldest = index }
+            }
+            group.places[oldest] = Entry(digest: digest, end: now + Self.time)
+        }
+    }
+}

@@ -1,0 +1,36 @@
+/// Reads the request fields of the CORS protocol (Fetch Standard).
+enum CORSRequestFields {
+    /// Returns the value of the `Origin` field, or an empty slice if the request has none or more than one.
+    static func find(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+    ) -> ByteSlice {
+        value("origin", head, source, fields) ?? .empty
+    }
+
+    /// Returns the `Access-Control-Request-Method` of a preflight request, or nil for any other request, including
+    /// OPTIONS with a body.
+    static func announcedMethod(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+    ) -> ByteSlice? {
+        guard head.traits.method == .options, head.traits.framing.isEmpty, !find(head, of: source, fields).isEmpty
+        else { return nil }
+        return value("access-control-request-method", head, source, fields)
+    }
+
+    static func announcedHeaders(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+    ) -> ByteSlice? {
+        value("access-control-request-headers", head, source, fields)
+    }
+
+    private static func value(
+        _ name: StaticString, _ head: RequestHead, _ source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable
+    ) -> ByteSlice? {
+        var found: ByteSlice?
+        for index in 0..<head.fieldCount where ByteScanner.matches(source.bytes, fields[index].name, name) {
+            guard found == nil else { return nil }
+            found = fields[index].value
+        }
+        return found
+    }
+}

@@ -1,0 +1,46 @@
+import Posix
+import Raft
+import TLS
+
+/// The conditions that a node attaches to a peer cache fetch, in the `Gwnode-Cache` request field.
+package struct PeerFetchRequirements: Equatable, Sendable {
+    static let field: StaticString = "gwnode-cache"
+
+    /// The requesting node's `CacheLookup.peerScope`. The peer must compute the same value for the request.
+    package var scope: UInt64
+    /// The number of purges that the requesting node knows of. The peer must have applied at least as many.
+    package var purges: UInt64
+
+    package init(scope: UInt64, purges: UInt64) {
+        self.scope = scope
+        self.purges = purges
+    }
+
+    /// Parses a `Gwnode-Cache` value. Returns nil unless it consists of exactly 32 lowercase hexadecimal digits.
+    package init?(_ value: UnsafeRawBufferPointer) {
+        guard value.count == 32, let scope = Self.number(value[..<16]), let purges = Self.number(value[16...]) else {
+            return nil
+        }
+        self.init(scope: scope, purges: purges)
+    }
+
+    private static func number(_ digits: Slice<UnsafeRawBufferPointer>) -> UInt64? {
+        var number: UInt64 = 0
+        for digit in digits {
+            switch digit {
+            case 0x30...0x39: number = number << 4 | UInt64(digit - 0x30)
+            case 0x61...0x66: number = number << 4 | UInt64(digit - 0x61 + 10)
+            case _: return nil
+            }
+        }
+        return number
+    }
+
+    /// Writes the complete `Gwnode-Cache` field line.
+    func write(to output: inout HeadWriter) {
+        output.write("Gwnode-Cache: ")
+        output.write(hexadecimal: scope)
+        output.write(hexadecimal: purges)
+        output.write("\r\n")
+    }
+}

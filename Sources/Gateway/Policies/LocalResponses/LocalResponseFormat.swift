@@ -1,0 +1,40 @@
+/// The body format of a response that the gateway generates itself.
+enum LocalResponseFormat: UInt8 {
+    case text, html, json
+    /// A gRPC status in the response head, without a body (Trailers-Only).
+    case call
+
+    /// Chooses the format that the request's `Accept` fields prefer (RFC 9110 section 12.5.1); the first listed wins a
+    /// tie. Clients that accept anything, such as command-line tools, get plain text.
+    ///
+    /// - Parameter head: The request head, either as received or as written for a backend.
+    static func accepted(inHead head: UnsafeRawBufferPointer) -> LocalResponseFormat {
+        if values(of: "content-type:", in: head).contains(where: { GRPCCall.isType($0, of: head) }) { return .call }
+        var best = (form: LocalResponseFormat.text, quality: 0)
+        for list in values(of: "accept:", in: head) { choose(head, list, &best) }
+        return best.form
+    }
+
+    private static func values(
+        of name: StaticString, in head: UnsafeRawBufferPointer
+    ) -> some Sequence<ByteSlice> {
+        HeadLines.values(of: UnsafeRawBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount), in: head)
+    }
+
+    private static func choose(
+        _ head: UnsafeRawBufferPointer, _ list: ByteSlice, _ best: inout (form: LocalResponseFormat, quality: Int)
+    ) {
+        let bytes = head.bytes
+        var position = list.start
+        while let element = WeightedListElement.next(bytes, at: &position, to: list.end) {
+            guard element.quality > best.quality, let form = form(head, element.name) else { continue }
+            best = (form, element.quality)
+        }
+    }
+
+    private static func form(_ text: UnsafeRawBufferPointer, _ type: ByteSlice) -> LocalResponseFormat? {
+        if text.equals(type, "text/html") || text.equals(type, "application/xhtml+xml") { return .html }
+        if text.equals(type, "application/json") || text.equals(type, "application/problem+json") { return .json }
+        return text.equals(type, "text/plain") || text.equals(type, "*/*") ? .text : nil
+    }
+}

@@ -1,0 +1,26 @@
+import Raft
+
+extension RateLimitCoordinator {
+    /// This node's view of the cluster, as far as rate limiting needs it.
+    package struct ClusterSnapshot: Equatable, Sendable {
+        package enum Role: Equatable, Sendable {
+            case owner
+            case borrower(of: NodeID)
+            case alone
+        }
+
+        package var role: Role
+        package var voters: Int
+        package var connected: [NodeID]
+        /// The number of peer connections opened so far. An increase can mean that a peer has restarted and needs the
+        /// full state.
+        package var openedConnections: UInt64
+
+        package init(role: Role, voters: Int, connected: [NodeID], openedConnections: UInt64) {
+            self.role = role
+            self.voters = voters
+            self.connected = connected
+            self.openedConnections = openedConnections
+        }
+    }
+}

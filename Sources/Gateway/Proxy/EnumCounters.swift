@@ -1,0 +1,15 @@
+import Synchronization
+
+/// One atomic counter for each case of an enum whose raw values are consecutive from 0.
+struct EnumCounters<Case: CaseIterable & RawRepresentable<Int>>: ~Copyable, @unchecked Sendable {
+    private let counters: UnsafeMutablePointer<Atomic<UInt64>>
+
+    init() {
+        counters = .allocate(capacity: Case.allCases.count)
+        for each in Case.allCases { (counters + each.rawValue).initialize(to: Atomic(0)) }
+    }
+
+    deinit { counters.deallocate() }
+
+    subscript(each: Case) -> UnsafeMutablePointer<Atomic<UInt64>> { counters + each.rawValue }
+}

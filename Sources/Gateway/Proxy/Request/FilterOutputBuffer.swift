@@ -1,0 +1,55 @@
+/// Holds the latest output of a body filter, with space before it for a response head and after it for chunk framing.
+struct FilterOutputBuffer: ~Copyable {
+    private static let usualBytes = 96 << 10
+
+    private var memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    private(set) var data = 0..<0
+
+    deinit { memory.deallocate() }
+
+    /// Empties the buffer, leaving space for a head of `headBytes` bytes before the next output.
+    mutating func begin(behind headBytes: Int) {
+        let start = headBytes + ChunkFraming.maximumSizeBytes
+        data = start..<start
+    }
+
+    /// Returns space for at least `count` bytes after the data, growing the buffer if necessary.
+    mutating func room(for count: Int) -> UnsafeMutableRawBufferPointer {
+        if memory.count < data.upperBound + count {
+            let size = max(data.upperBound + count, 2 * memory.count, Self.usualBytes)
+            let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 64)
+            if !data.isEmpty { larger.copyMemory(from: UnsafeRawBufferPointer(rebasing: memory[..<data.upperBound])) }
+            memory.deallocate()
+            memory = larger
+        }
+        return UnsafeMutableRawBufferPointer(rebasing: memory[data.upperBound...])
+    }
+
+    var bytes: UnsafeRawBufferPointer {
+        data.isEmpty ? .empty : UnsafeRawBufferPointer(rebasing: memory[data])
+    }
+
+    /// Extends the data over `count` bytes that the caller has written into the reserved space.
+    mutating func grow(by count: Int) { data = data.lowerBound..<data.upperBound + count }
+
+    /// Frames the data in place and returns the bytes to send.
+    ///
+    /// - Parameter trailer: The trailer fields to append if the body is complete.
+    mutating func framed(
+        isChunked: Bool, isComplete: Bool, trailer: UnsafeRawBufferPointer = .empty
+    ) -> UnsafeRawBufferPointer {
+        let room = room(for: trailer.count + InPlaceFraming.maximumGrowth)
+        if !trailer.isEmpty { room.copyMemory(from: trailer) }
+        var progress = BodyDecodeResult(consumed: 0, data: data, isComplete: isComplete)
+        progress.trailer = data.upperBound..<data.upperBound + trailer.count
+        return InPlaceFraming.frame(memory, progress, isChunked: isChunked)
+    }
+
+    /// Frees the buffer if it has grown beyond its default capacity.
+    mutating func tidy() {
+        if memory.count <= Self.usualBytes { return }
+        memory.deallocate()
+        memory = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+        data = 0..<0
+    }
+}

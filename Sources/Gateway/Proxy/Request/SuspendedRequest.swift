@@ -1,0 +1,45 @@
+/// A handle with which any thread can resume a request that is suspended between two steps of its route.
+package struct SuspendedRequest: Hashable, Sendable {
+    package var worker: Int
+    package var request: RequestSlot
+    /// Identifies this suspension within its worker, and is never 0. It guards against resuming another request that
+    /// has since reused the slot.
+    package var number: UInt64
+
+    package init(worker: Int, request: RequestSlot, number: UInt64) {
+        self.worker = worker
+        self.request = request
+        self.number = number
+    }
+}
+
+/// The result that a suspended request was waiting for, delivered when it is resumed.
+package enum SuspensionResult: Sendable {
+    case limit(RateLimitDecision)
+    case credential(CredentialVerdict)
+    case forward(ForwardAuthVerdict)
+}
+
+/// The reason why a forward-auth server did not admit a request.
+package enum ForwardAuthVerdict: Sendable {
+    /// There is no rejection: the server has not been queried yet, or it has identified the client.
+    case unknown
+    case unauthenticated, forbidden, unverifiable
+}
+
+/// The result of verifying a credential that a request presents.
+package enum CredentialVerdict: Sendable {
+    /// The credential has not been checked yet.
+    case unknown
+    case right, wrong
+    /// The verifier is unreachable or overloaded.
+    case unverifiable
+}
+
+/// The parse results that a suspended request needs in order to resume. In the request's buffer, this struct is
+/// followed by the parsed fields, the normalized path and the raw head.
+struct SuspendedHead {
+    var head: RequestHead
+    var trace: RequestTrace
+    var trustedField: ClientAddressField?
+}

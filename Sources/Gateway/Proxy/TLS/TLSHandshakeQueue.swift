@@ -1,0 +1,43 @@
+/// A FIFO queue of clients whose ClientHello is waiting to be processed.
+///
+/// A handshake, with its signature, costs as much CPU time as about fifty requests. So that a rush of new clients, for
+/// example after a failover, does not starve established connections, a worker processes one handshake at the end of
+/// each turn, plus one for every `completionsPerHandshake` other completions in that turn. Under full load both kinds
+/// of work get a share.
+package struct TLSHandshakeQueue {
+    package static let completionsPerAnswer = 64
+
+    private var slots: [ConnectionSlot] = []
+    private var first = 0
+    private var completions = 0
+    private var answers = 0
+
+    package init() {}
+
+    package var isEmpty: Bool { first == slots.count }
+
+    package mutating func beginTurn() {
+        completions = 0
+        answers = 0
+    }
+
+    /// Counts one completion in this turn, which adds to the turn's handshake budget.
+    @inline(__always)
+    package mutating func noteCompletion() { completions += 1 }
+
+    package mutating func append(_ slot: ConnectionSlot) { slots.append(slot) }
+
+    /// Returns the next client whose handshake may start, or nil if the queue is empty or this turn's budget is used
+    /// up.
+    package mutating func next() -> ConnectionSlot? {
+        guard !isEmpty, answers <= completions / Self.completionsPerAnswer else { return nil }
+        answers += 1
+        let slot = slots[first]
+        first += 1
+        if first == slots.count || first > 1024 {
+            slots.removeFirst(first)
+            first = 0
+        }
+        return slot
+    }
+}

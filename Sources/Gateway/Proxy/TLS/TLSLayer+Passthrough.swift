@@ -1,0 +1,58 @@
+import Posix
+import VirtualIP
+
+/// The engine operations that are passed to the underlying engine with little or no TLS handling.
+extension TLSLayer where Base: ~Copyable {
+    mutating func accept(on listener: ListenerID, descriptor: Int32) throws(SystemError) {
+        try base.accept(on: listener, descriptor: descriptor)
+    }
+
+    mutating func pauseAccepting(on listener: ListenerID) { base.pauseAccepting(on: listener) }
+    mutating func resumeAccepting(on listener: ListenerID) { base.resumeAccepting(on: listener) }
+    mutating func finishAccepting(on listener: ListenerID) { base.finishAccepting(on: listener) }
+    mutating func removeListener(_ listener: ListenerID) { base.removeListener(listener) }
+
+    mutating func adopt(_ descriptor: Int32, as slot: ConnectionSlot) throws(SystemError) { try base.adopt(descriptor, as: slot) }
+
+    mutating func connect(_ slot: ConnectionSlot, to address: SocketAddress) throws(SystemError) {
+        try base.connect(slot, to: address)
+    }
+
+    /// Starts a splice, or returns false if either connection uses TLS, whose data must pass through user space.
+    @inline(__always)
+    mutating func splice(_ source: ConnectionSlot, to target: ConnectionSlot, count: UInt64) -> Bool {
+        guard secured(source) == nil, secured(target) == nil else { return false }
+        return base.splice(source, to: target, count: count)
+    }
+
+    @inline(__always)
+    func unsplicedBytes(_ source: ConnectionSlot) -> UInt64 { base.unsplicedBytes(source) }
+
+    func isSpliceHeldUp(_ source: ConnectionSlot) -> Bool { base.isSpliceHeldUp(source) }
+
+    @inline(__always)
+    mutating func settle(_ slot: ConnectionSlot) { base.settle(slot) }
+
+    @inline(__always)
+    func unsentBytes(_ slot: ConnectionSlot) -> Int { base.unsentBytes(slot) }
+
+    @inline(__always)
+    func mayHaveInput(_ slot: ConnectionSlot) -> Bool {
+        guard let channel = secured(slot) else { return base.mayHaveInput(slot) }
+        return !channel.pointee.unread.isEmpty || !channel.pointee.preamble.isEmpty || base.mayHaveInput(slot)
+    }
+
+    /// Detaches the socket from the engine. This is valid only for connections without TLS.
+    mutating func detach(_ slot: ConnectionSlot) { base.detach(slot) }
+    mutating func takeDetached(_ slot: ConnectionSlot) -> DetachedSocket { base.takeDetached(slot) }
+
+    mutating func share(_ slot: ConnectionSlot) { base.share(slot) }
+    func descriptor(_ slot: ConnectionSlot) -> Int32 { base.descriptor(slot) }
+    var isDrained: Bool { base.isDrained }
+
+    mutating func stop() { base.stop() }
+
+    func localAddress(_ slot: ConnectionSlot) -> SocketAddress? { base.localAddress(slot) }
+
+    func acknowledgedBytes(_ slot: ConnectionSlot) -> UInt64 { base.acknowledgedBytes(slot) }
+}

@@ -1,0 +1,343 @@
+import Glibc
+import Posix
+import TLS
+
+/// The layer of a worker's I/O stack that adds TLS on top of an engine, for the connections that use it.
+///
+/// To the worker, plain and TLS connections look the same. A plain connection costs one table lookup per call, and none
+/// while there are no TLS connections. Ciphertext is decrypted directly from the engine's receive buffer into one
+/// per-thread buffer, and output is encrypted into another, so an idle TLS connection holds only OpenSSL's own state.
+struct TLSLayer<Base: Engine & ~Copyable>: ~Copyable {
+    /// The most ciphertext that is requested from the engine in one receive.
+    private static var wireLimit: Int { ScratchBuffer.capacity - (32 << 10) }
+    /// The most plaintext that one receive can yield. It covers the engine's ciphertext, which may exceed the request
+    /// by one buffer on top of what the engine held, a partial record inside OpenSSL, and bytes that were put back.
+    private static var plainCapacity: Int { ScratchBuffer.capacity + (96 << 10) }
+    private static var plainTotal: Int { ScratchBuffer.headroom + plainCapacity + ScratchBuffer.tailroom }
+    /// The size of the encryption buffer. It holds the largest possible send plus the largest head, since a 16 KB
+    /// record grows by less than 64 bytes.
+    private static var wireCapacity: Int {
+        let sent = plainTotal + HeadLimits.maximumBytes
+        return sent + sent / 256 + (4 << 10)
+    }
+
+    var base: Base
+    /// The TLS channels, indexed by slot. The entry is nil for a plain connection.
+    let channels: UnsafeMutablePointer<UnsafeMutablePointer<TLSChannel>?>
+    private let capacity: Int
+    var count = 0
+    let wire: SharedBIO
+    var pool: BufferPool
+    /// The buffer that receives decrypted data. The data starts after `ScratchBuffer.headroom`.
+    let plain: UnsafeMutableRawPointer
+    /// The TLS slots that can complete a receive without an I/O event.
+    private var ready: [ConnectionSlot] = []
+    var greetings = TLSHandshakeQueue()
+    var handshakes: HandshakeReporter
+
+    init(
+        capacity: Int, clients: Int, wake: Int32, memory: MemoryLimits, counters: UnsafeMutablePointer<WorkerCounters>
+    ) throws(SystemError) {
+        let wire: SharedBIO
+        do throws(TLSError) { wire = try SharedBIO(capacity: Self.wireCapacity) } catch {
+            throw SystemError("set up", "TLS", code: ENOMEM)
+        }
+        base = try Base(capacity: capacity, clients: clients, wake: wake, memory: memory)
+        self.wire = wire
+        // `calloc` does not touch large zeroed allocations, so slots that are never used cost no physical memory.
+        channels = calloc(capacity, MemoryLayout<UnsafeMutablePointer<TLSChannel>?>.stride)!
+            .bindMemory(to: UnsafeMutablePointer<TLSChannel>?.self, capacity: capacity)
+        self.capacity = capacity
+        pool = BufferPool(memory)
+        plain = .allocate(byteCount: Self.plainTotal, alignment: 64)
+        handshakes = HandshakeReporter(counters)
+    }
+
+    deinit {
+        for index in 0..<capacity {
+            guard count > 0, let channel = channels[index] else { continue }
+            channel.pointee.unread.base?.deallocate()
+            channel.pointee.subject.base?.deallocate()
+            channel.pointee.preamble.base?.deallocate()
+            channel.pointee.free()
+            channel.deinitialize(count: 1)
+            channel.deallocate()
+        }
+        free(channels)
+        plain.deallocate()
+    }
+
+    /// Returns the slot's TLS channel, or nil for a plain connection.
+    @inline(__always)
+    func secured(_ slot: ConnectionSlot) -> UnsafeMutablePointer<TLSChannel>? {
+        count == 0 ? nil : channels[Int(slot.index)]
+    }
+
+    /// Sets up TLS on a client connection that was just adopted. Call this before any other operation on the slot.
+    mutating func secure(_ slot: ConnectionSlot, with server: TLSServerContext, peer: SocketAddress) {
+        insert(TLSChannel(serving: server, peer: peer), slot)
+    }
+
+    mutating func insert(_ secured: TLSChannel, _ slot: ConnectionSlot) {
+        let channel = UnsafeMutablePointer<TLSChannel>.allocate(capacity: 1)
+        channel.initialize(to: secured)
+        channels[Int(slot.index)] = channel
+        count += 1
+    }
+
+    private mutating func forget(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+        pool.giveBack(&channel.pointee.unread)
+        pool.giveBack(&channel.pointee.subject)
+        pool.giveBack(&channel.pointee.preamble)
+        channel.pointee.free()
+        if channel.pointee.isQueued { ready.removeAll { $0 == slot } }
+        channel.deinitialize(count: 1)
+        channel.deallocate()
+        channels[Int(slot.index)] = nil
+        count -= 1
+    }
+
+    mutating func wait(until deadline: Instant, now: Instant) throws(SystemError) {
+        greetings.beginTurn()
+        try base.wait(until: ready.isEmpty && greetings.isEmpty ? deadline : .zero, now: now)
+    }
+
+    mutating func tidy() {
+        base.tidy()
+        pool.tidy()
+    }
+
+    @inline(__always)
+    mutating func next() -> EngineCompletion? {
+        if !ready.isEmpty, let completion = nextReady() { return completion }
+        while let completion = base.next() {
+            if count == 0 { return completion }
+            greetings.noteCompletion()
+            if let translated = translate(completion) { return translated }
+        }
+        return greetings.isEmpty ? nil : answerGreeting()
+    }
+
+    /// Returns the next completion that a TLS slot can produce without I/O: buffered plaintext, an EOF or an error.
+    private mutating func nextReady() -> EngineCompletion? {
+        while let slot = ready.popLast() {
+            guard let channel = channels[Int(slot.index)] else { continue }
+            channel.pointee.isQueued = false
+            guard channel.pointee.wantsReceive else { continue }
+            channel.pointee.wantsReceive = false
+            if !channel.pointee.unread.isEmpty, !channel.pointee.wantsMore {
+                let target = UnsafeMutableRawBufferPointer(start: plain, count: Self.plainTotal)
+                let held = channel.pointee.unread.bytes
+                let bytes = UnsafeMutableRawBufferPointer(rebasing: target[ScratchBuffer.headroom...].prefix(held.count))
+                bytes.copyMemory(from: held)
+                pool.giveBack(&channel.pointee.unread)
+                return .received(slot, bytes)
+            }
+            switch channel.pointee.state {
+            case .ended: return .receivedEnd(slot)
+            case .broken: return .receiveFailed(slot, code: EPROTO)
+            case .silent, .handshake, .open: receiveOn(slot, channel)
+            }
+        }
+        return nil
+    }
+
+    /// Applies TLS to a completion from the engine. Returns the completion to pass on to the worker, or nil if there is
+    /// none yet.
+    private mutating func translate(_ completion: EngineCompletion) -> EngineCompletion? {
+        switch completion {
+        case .received(let slot, let bytes):
+            guard let channel = channels[Int(slot.index)] else { return completion }
+            if channel.pointee.state == .silent {
+                keepGreeting(slot, channel, UnsafeRawBufferPointer(bytes))
+                return nil
+            }
+            return decrypt(slot, channel, UnsafeRawBufferPointer(bytes))
+        case .receivedEnd(let slot), .receiveFailed(let slot, _):
+            guard let channel = channels[Int(slot.index)] else { return completion }
+            if channel.pointee.isDialled, channel.pointee.state == .handshake { return giveUp(.closed, slot, channel) }
+            channel.pointee.isCutOff = channel.pointee.state == .open
+            endReceiving(channel)
+            return completion
+        case .reset(let slot):
+            guard let channel = channels[Int(slot.index)] else { return completion }
+            // Keep a backend's channel readable, so that data sent before the reset is delivered before the failure.
+            if !channel.pointee.isDialled { endReceiving(channel) }
+            return completion
+        case .connected(let slot):
+            guard let channel = channels[Int(slot.index)] else { return completion }
+            return greet(slot, channel)
+        case .closed(let slot):
+            if let channel = channels[Int(slot.index)] { forget(slot, channel) }
+            return completion
+        case .accepted, .acceptFailed, .acceptFinished, .connectFailed, .ended, .notResumed, .sent, .sendFailed,
+            .spliced, .detached, .opened, .finished, .woken:
+            return completion
+        }
+    }
+
+    private mutating func endReceiving(_ channel: UnsafeMutablePointer<TLSChannel>) {
+        channel.pointee.wantsReceive = false
+        if channel.pointee.isClientUnfinished { handshakes.note(.aborted, from: channel.pointee.peer) }
+        channel.pointee.state = .broken
+    }
+
+    // MARK: Receiving
+
+    @inline(__always)
+    mutating func receive(_ slot: ConnectionSlot, limit: Int) {
+        guard let channel = secured(slot) else { return base.receive(slot, limit: limit) }
+        wantReceive(slot, channel, limit, more: false)
+    }
+
+    @inline(__always)
+    mutating func receiveMore(_ slot: ConnectionSlot) {
+        guard let channel = secured(slot) else { return base.receiveMore(slot) }
+        wantReceive(slot, channel, ScratchBuffer.headCapacity, more: true)
+    }
+
+    private mutating func wantReceive(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ limit: Int, more: Bool
+    ) {
+        channel.pointee.wantsReceive = true
+        channel.pointee.wantsMore = more
+        channel.pointee.receiveLimit = limit
+        let hasBytes = !channel.pointee.unread.isEmpty && !more
+        switch channel.pointee.state {
+        case .silent, .handshake, .open:
+            if hasBytes { enqueue(slot, channel) } else { receiveOn(slot, channel) }
+        case .ended, .broken: enqueue(slot, channel)
+        }
+    }
+
+    private mutating func enqueue(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+        if channel.pointee.isQueued { return }
+        channel.pointee.isQueued = true
+        ready.append(slot)
+    }
+
+    mutating func receiveOn(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) {
+        channel.pointee.wantsReceive = true
+        base.receive(slot, limit: min(channel.pointee.receiveLimit, Self.wireLimit))
+    }
+
+    mutating func decrypt(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
+    ) -> EngineCompletion? {
+        wire.clear()
+        wire.offer(bytes)
+        if channel.pointee.state != .open {
+            if channel.pointee.isDialled { return continueDialling(slot, channel) }
+            switch shakeHands(slot, channel, bytes) {
+            case .done: break
+            case .waits:
+                receiveOn(slot, channel)
+                return nil
+            case .failed: return .receivedEnd(slot)
+            }
+        }
+        guard let link = channel.pointee.link else { return nil }
+        return deliver(slot, channel, readPlain(channel, link))
+    }
+
+    /// Decrypts the bytes that were offered to `wire` into `plaintextBuffer` and returns the plaintext length.
+    mutating func readPlain(_ channel: UnsafeMutablePointer<TLSChannel>, _ link: SSLHandle) -> Int {
+        let data = plain + ScratchBuffer.headroom
+        var total = 0
+        reading: while total < Self.plainCapacity {
+            let room = UnsafeMutableRawBufferPointer(start: data + total, count: Self.plainCapacity - total)
+            switch link.read(into: room) {
+            case .bytes(let count):
+                total += count
+                if wire.isRead, !link.hasPending { break reading }
+            case .nothing: break reading
+            case .end:
+                channel.pointee.state = .ended
+                break reading
+            case .failed:
+                if channel.pointee.isDialled { channel.pointee.fault = link.serverFault }
+                channel.pointee.state = .broken
+                break reading
+            }
+        }
+        // Leftover ciphertext would be lost silently, so treat it as a failure of the connection.
+        if channel.pointee.state == .open, !wire.isRead { channel.pointee.state = .broken }
+        return total
+    }
+
+    private mutating func deliver(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ total: Int
+    ) -> EngineCompletion? {
+        // Reading can produce output, such as alerts or a response to a KeyUpdate.
+        if !wire.output.isEmpty, !sendControl(slot, channel) { channel.pointee.state = .broken }
+        if total > 0 {
+            channel.pointee.wantsReceive = false
+            let held = Int(channel.pointee.unread.count)
+            let start = plain + ScratchBuffer.headroom - held
+            if held > 0 {
+                start.copyMemory(from: channel.pointee.unread.bytes.baseAddress!, byteCount: held)
+                pool.giveBack(&channel.pointee.unread)
+            }
+            return .received(slot, UnsafeMutableRawBufferPointer(start: start, count: held + total))
+        }
+        switch channel.pointee.state {
+        case .silent, .handshake, .open:
+            receiveOn(slot, channel)
+            return nil
+        case .ended:
+            channel.pointee.wantsReceive = false
+            return .receivedEnd(slot)
+        case .broken:
+            channel.pointee.wantsReceive = false
+            return .receiveFailed(slot, code: EPROTO)
+        }
+    }
+
+    @inline(__always)
+    mutating func unread(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) {
+        guard let channel = secured(slot) else { return base.unread(slot, bytes) }
+        precondition(channel.pointee.unread.isEmpty, "bytes can be put back only once per receive")
+        if !bytes.isEmpty { channel.pointee.unread = pool.hold(copyOf: bytes) }
+    }
+
+    // MARK: Sending
+
+    @inline(__always)
+    mutating func send(_ slot: ConnectionSlot, _ bytes: UnsafeRawBufferPointer) -> SendOutcome {
+        guard let channel = secured(slot) else { return base.send(slot, bytes) }
+        return encrypt(slot, channel, bytes)
+    }
+
+    private mutating func encrypt(
+        _ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>, _ bytes: UnsafeRawBufferPointer
+    ) -> SendOutcome {
+        switch channel.pointee.state {
+        case .open, .ended: break
+        // Application data cannot be sent before the handshake is complete, so discard it.
+        case .silent, .handshake: return .done
+        case .broken: return .failed(code: EPROTO)
+        }
+        wire.clear()
+        // A peer that provokes TLS control messages without reading them may have used up the engine's send buffer.
+        guard !channel.pointee.hasSaidEnd, base.hasRoomToSend(slot), let link = channel.pointee.link, link.write(bytes)
+        else {
+            return .failed(code: EPROTO)
+        }
+        channel.pointee.sentWire += UInt64(wire.output.count)
+        return base.send(slot, wire.output)
+    }
+
+    /// Sends the records that OpenSSL generated itself, such as handshake messages and alerts. Returns false if the
+    /// send fails or the peer has not read the earlier output.
+    mutating func sendControl(_ slot: ConnectionSlot, _ channel: UnsafeMutablePointer<TLSChannel>) -> Bool {
+        base.settle(slot)
+        guard base.unsentBytes(slot) == 0 else { return false }
+        channel.pointee.sentWire += UInt64(wire.output.count)
+        switch base.send(slot, wire.output) {
+        case .done, .pending: break
+        case .failed: return false
+        }
+        wire.clear()
+        return true
+    }
+}

@@ -1,0 +1,164 @@
+import Posix
+import TLS
+
+/// One worker's idle connections to each backend. The most recently used connection is reused first: it is the most
+/// likely to be alive and warm, and surplus ones reach their idle timeout.
+struct IdleConnectionPool: ~Copyable {
+    private struct IdleList {
+        var newest = ConnectionSlot.none
+        var count = 0
+        /// Connections are not reused until this time, because the backend has sent data beyond the end of a response.
+        var distrustedUntil = Instant.zero
+        /// The backend's address, or nil if the current routing table has no backend with this ID.
+        var address: SocketAddress?
+        /// An unretained pointer to the backend's `TLSClientContext`, or nil for plaintext.
+        var security: UnsafeMutableRawPointer?
+        var version = BackendHTTPVersion.http1
+        /// Whether a connection to this backend may serve different clients in turn.
+        var isShared = true
+
+        func leads(to address: SocketAddress, _ security: UnsafeMutableRawPointer?) -> Bool {
+            self.address == address && self.security == security
+        }
+
+        func keeps(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+            isShared && leads(to: connection.pointee.address, connection.pointee.security)
+        }
+    }
+
+    private var lists: UnsafeMutableBufferPointer<IdleList>
+    /// The latest resumable TLS session of each backend, indexed by runtime ID.
+    private var sessions: [TLSClientSession?] = []
+    private let limit: Int
+    static let distrustTime = Nanoseconds.seconds(600)
+
+    init(limit: Int) {
+        self.limit = limit
+        lists = .allocate(capacity: 0)
+    }
+
+    deinit { lists.deallocate() }
+
+    /// Switches to the backends of a new routing table. Connections to backends that are gone or no longer allow reuse
+    /// are neither handed out nor pooled. The caller collects the idle ones with `takeObsolete`.
+    mutating func adopt(_ table: borrowing RoutingTable) {
+        let bound = max(table.runtimeIDBound, lists.count)
+        let before = lists
+        let larger = UnsafeMutableBufferPointer<IdleList>.allocate(capacity: bound)
+        for index in 0..<bound {
+            larger.initializeElement(at: index, to: index < lists.count ? lists[index] : IdleList())
+            larger[index].address = nil
+            larger[index].security = nil
+        }
+        lists = larger
+        for upstream in table.upstreams {
+            for backend in upstream.backends {
+                lists[Int(backend.runtimeID)].address = backend.address
+                lists[Int(backend.runtimeID)].security = backend.security?.toOpaque()
+                lists[Int(backend.runtimeID)].version = backend.version
+                // A connection that started with a PROXY header belongs to one client and cannot be reused.
+                lists[Int(backend.runtimeID)].isShared = upstream.introduces == nil
+            }
+        }
+        for node in table.owners.nodes {
+            lists[Int(node.backend.runtimeID)].address = node.backend.address
+            lists[Int(node.backend.runtimeID)].security = node.backend.security?.toOpaque()
+            lists[Int(node.backend.runtimeID)].version = node.backend.version
+            lists[Int(node.backend.runtimeID)].isShared = true
+        }
+        sessions += Array(repeating: nil, count: bound - sessions.count)
+        for (index, list) in before.enumerated()
+        where lists[index].address != list.address || lists[index].security != list.security {
+            sessions[index] = nil
+            lists[index].distrustedUntil = .zero
+        }
+        before.deallocate()
+    }
+
+    /// Removes and returns one idle connection that the current routing table no longer allows, or nil if there is
+    /// none.
+    mutating func takeForeign(from slab: borrowing Slab<BackendConnection, ConnectionSlot>) -> ConnectionSlot? {
+        for list in lists where list.newest != .none {
+            let slot = list.newest
+            if list.keeps(slab[slot]) { continue }
+            remove(slot, from: slab)
+            return slot
+        }
+        return nil
+    }
+
+    /// Whether an HTTP/2 connection leads to a backend that is in the current routing table and may still use HTTP/2.
+    func carries(_ connection: UnsafeMutablePointer<BackendConnection>) -> Bool {
+        let list = lists[Int(connection.pointee.backendID)]
+        return list.leads(to: connection.pointee.address, connection.pointee.security) && list.version != .http1
+    }
+
+    func session(of connection: BackendConnection) -> TLSClientSession? {
+        let index = Int(connection.backendID)
+        return lists[index].leads(to: connection.address, connection.security) ? sessions[index] : nil
+    }
+
+    mutating func keep(_ session: TLSClientSession, of connection: UnsafeMutablePointer<BackendConnection>) {
+        let index = Int(connection.pointee.backendID)
+        guard lists[index].leads(to: connection.pointee.address, connection.pointee.security) else { return }
+        sessions[index] = session
+    }
+
+    /// Removes and returns the most recently used idle connection to a backend, or nil if none is available.
+    mutating func take(
+        _ backend: BackendSlot, from slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant
+    ) -> ConnectionSlot? {
+        let index = Int(backend.runtimeID)
+        guard lists[index].newest != .none, lists[index].leads(to: backend.address, backend.security?.toOpaque()),
+            lists[index].distrustedUntil <= now
+        else { return nil }
+        let slot = lists[index].newest
+        remove(slot, from: slab)
+        return slot
+    }
+
+    /// Disables connection reuse for the connection's backend for `reusePenalty`. Returns false if it was already
+    /// disabled.
+    mutating func distrust(_ connection: UnsafeMutablePointer<BackendConnection>, at now: Instant) -> Bool {
+        let index = Int(connection.pointee.backendID)
+        let isNews = lists[index].distrustedUntil <= now
+        lists[index].distrustedUntil = now + IdleConnectionPool.distrustTime
+        return isNews
+    }
+
+    /// Adds an idle connection to the pool. Returns false if its backend is gone, does not allow reuse, or already has
+    /// the maximum of idle connections.
+    mutating func put(_ slot: ConnectionSlot, into slab: borrowing Slab<BackendConnection, ConnectionSlot>, at now: Instant) -> Bool {
+        let connection = slab[slot]
+        let index = Int(connection.pointee.backendID)
+        guard lists[index].count < limit, lists[index].keeps(connection), lists[index].distrustedUntil <= now else {
+            return false
+        }
+        connection.pointee.newer = .none
+        connection.pointee.older = lists[index].newest
+        if lists[index].newest != .none {
+            let newest = slab[lists[index].newest]
+            newest.pointee.newer = slot
+        }
+        lists[index].newest = slot
+        lists[index].count += 1
+        return true
+    }
+
+    mutating func remove(_ slot: ConnectionSlot, from slab: borrowing Slab<BackendConnection, ConnectionSlot>) {
+        let connection = slab[slot]
+        let index = Int(connection.pointee.backendID)
+        let (newer, older) = (connection.pointee.newer, connection.pointee.older)
+        if newer == .none {
+            lists[index].newest = older
+        } else {
+            let neighbour = slab[newer]
+            neighbour.pointee.older = older
+        }
+        if older != .none {
+            let neighbour = slab[older]
+            neighbour.pointee.newer = newer
+        }
+        lists[index].count -= 1
+    }
+}

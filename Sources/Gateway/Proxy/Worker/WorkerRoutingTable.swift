@@ -1,0 +1,94 @@
+import Posix
+
+/// A worker's reference to a current or former routing table, with the number of its requests that still use it.
+struct WorkerRoutingTable {
+    let table: Unmanaged<RoutingTable>
+    let targets: UnsafeBufferPointer<UpstreamTable>
+    let plans: UnsafeBufferPointer<RoutePlan>
+    let clients: ClientRules
+    let consumers: ConsumerIndex
+    let tracing: TracingRules
+    let owners: CacheOwners
+    let generation: UInt64
+    var users = 0
+    /// Whether this is the peer cache worker's view of the table. If so, `plans` is a modified copy that this value
+    /// owns.
+    private let isForNodes: Bool
+
+    init(_ table: RoutingTable, isForNodes: Bool) {
+        self.isForNodes = isForNodes
+        self.table = .passRetained(table)
+        targets = table.targets
+        plans = isForNodes ? copied(table.plans.map(\.forNodes)) : table.plans
+        clients = isForNodes ? table.clients.forNodes : table.clients
+        consumers = table.consumers.index
+        tracing = table.tracing
+        owners = isForNodes ? .none : table.owners
+        generation = table.generation
+    }
+
+    fileprivate func release() {
+        if isForNodes { plans.deallocate() }
+        table.release()
+    }
+
+    @inline(__always)
+    func route(
+        _ head: RequestHead, of source: UnsafeRawBufferPointer, _ fields: borrowing FieldTable, listener: UInt64
+    ) -> Router.Decision? {
+        table._withUnsafeGuaranteedRef { $0.route(head, of: source, fields, listener: listener) }
+    }
+}
+
+/// The routing tables of one worker: the current one, and older ones until their last request ends.
+struct WorkerRoutingTables: ~Copyable {
+    private(set) var current: UnsafeMutablePointer<WorkerRoutingTable>
+    private var old: [UnsafeMutablePointer<WorkerRoutingTable>] = []
+    private let areForNodes: Bool
+
+    init(_ table: RoutingTable, forNodes: Bool) {
+        areForNodes = forNodes
+        current = WorkerRoutingTables.held(table, forNodes)
+    }
+
+    deinit {
+        WorkerRoutingTables.release(current)
+        for table in old { WorkerRoutingTables.release(table) }
+    }
+
+    mutating func adopt(_ table: RoutingTable) {
+        old.append(current)
+        current = WorkerRoutingTables.held(table, areForNodes)
+        sweep()
+    }
+
+    @inline(__always)
+    mutating func end(_ table: UnsafeMutablePointer<WorkerRoutingTable>) -> Bool {
+        table.pointee.users -= 1
+        guard table.pointee.users == 0 && table != current else { return false }
+        sweep()
+        return true
+    }
+
+    var oldestGeneration: UInt64 { (old.first ?? current).pointee.generation }
+
+    private mutating func sweep() {
+        old.removeAll { table in
+            guard table.pointee.users == 0 else { return false }
+            WorkerRoutingTables.release(table)
+            return true
+        }
+    }
+
+    private static func held(_ table: RoutingTable, _ isForNodes: Bool) -> UnsafeMutablePointer<WorkerRoutingTable> {
+        let pointer = UnsafeMutablePointer<WorkerRoutingTable>.allocate(capacity: 1)
+        pointer.initialize(to: WorkerRoutingTable(table, isForNodes: isForNodes))
+        return pointer
+    }
+
+    private static func release(_ table: UnsafeMutablePointer<WorkerRoutingTable>) {
+        table.pointee.release()
+        table.deinitialize(count: 1)
+        table.deallocate()
+    }
+}

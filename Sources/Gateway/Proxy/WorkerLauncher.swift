@@ -1,0 +1,55 @@
+import Glibc
+import Posix
+import Synchronization
+
+/// The inputs from which a `Worker` is created on its own thread. The kernel ties an io_uring to the thread that sets
+/// it up, and would later interrupt that thread's blocking calls.
+struct WorkerLauncher: Sendable {
+    let handle: WorkerHandle
+    let peers: [WorkerHandle]
+    let options: ProxyOptions
+    let table: RoutingTable
+    let admission: ClientConnectionLimiter
+    let accessLog: AccessLogQueue?
+    let passwords: PasswordChecker
+    let tokenKeys: JWKSFetcher
+
+    func run<E: Engine & ~Copyable>(_ engine: E.Type, _ answer: WorkerStartupResult) {
+        // Block SIGPIPE. Unlike send(2), splice(2) has no flag that suppresses it for a closed socket.
+        var signals = sigset_t()
+        sigemptyset(&signals)
+        sigaddset(&signals, SIGPIPE)
+        pthread_sigmask(SIG_BLOCK, &signals, nil)
+        do throws(SystemError) {
+            // Each worker needs its own seed, so that their random choices differ.
+            let seed = UInt64.random(in: 0 ... .max)
+            var worker = try Worker<E>(
+                handle: handle, peers: peers, options: options, table: table, admission: admission,
+                accessLog: accessLog, passwords: passwords, tokenKeys: tokenKeys, seed: seed)
+            answer.give(nil)
+            worker.run()
+            handle.hasEnded.store(true, ordering: .releasing)
+        } catch {
+            answer.give(error)
+        }
+    }
+}
+
+/// Lets the creator of a worker thread wait until the worker has initialized or failed.
+final class WorkerStartupResult: Sendable {
+    private let error = Mutex<SystemError?>(nil)
+    private let isThere: WakeEvent
+
+    init() throws(SystemError) { isThere = try WakeEvent() }
+
+    func give(_ error: SystemError?) {
+        self.error.withLock { $0 = error }
+        isThere.signal()
+    }
+
+    func wait() -> SystemError? {
+        var event = pollfd(fd: isThere.raw, events: Int16(POLLIN), revents: 0)
+        while poll(&event, 1, -1) < 0 && errno == EINTR {}
+        return error.withLock { $0 }
+    }
+}

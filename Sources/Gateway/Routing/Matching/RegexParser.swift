@@ -1,0 +1,186 @@
+/// The reason why a string is not a valid `LinearRegex`.
+package enum RegexSyntaxError: Error {
+    /// A metacharacter appears where it has no meaning, such as an unmatched `)` or a leading `*`.
+    case unexpected(String)
+    case unfinished
+    /// The expression uses the given construct, which is malformed or not supported, such as a lookahead or a
+    /// backreference.
+    case unsupported(String)
+    case tooLong
+
+    package var description: String {
+        switch self {
+        case .unexpected(let text):
+            "unexpected \(quoted(text)); to match the character itself, write \(quoted("\\" + text))"
+        case .unfinished: "a group, character class, quantifier or escape is not terminated"
+        case .unsupported(let text): "\(quoted(text)) is not supported"
+        case .tooLong: "it exceeds \(LinearRegex.maximumPlaces) characters and classes, counting repetitions"
+        }
+    }
+}
+
+indirect enum RegexNode {
+    case byte(ByteClass)
+    case sequence([RegexNode])
+    case choice([RegexNode])
+    /// Repeats a node between `from` and `to` times. If `to` is nil, there is no upper bound.
+    case repeated(RegexNode, from: Int, to: Int?)
+}
+
+/// Parses the subset of regular expression syntax that the common dialects share.
+struct RegexParser {
+    private var rest: ArraySlice<UInt8>
+    private var depth = 0
+
+    private static let maximumDepth = 32
+
+    /// Parses a regular expression. A leading `^` and a trailing `$` are ignored, because matching is always anchored.
+    static func parse(_ source: String) throws(RegexSyntaxError) -> RegexNode {
+        var bytes = Array(source.utf8)[...]
+        guard bytes.count <= 1024 else { throw .tooLong }
+        if bytes.first == UInt8(ascii: "^") { bytes.removeFirst() }
+        if bytes.last == UInt8(ascii: "$"),
+            bytes.dropLast().reversed().prefix(while: { $0 == .backslash }).count % 2 == 0
+        {
+            bytes.removeLast()
+        }
+        var parser = RegexParser(rest: bytes)
+        let node = try parser.choice()
+        if let byte = parser.rest.first { throw .unexpected(character(byte)) }
+        return node
+    }
+
+    private init(rest: ArraySlice<UInt8>) { self.rest = rest }
+
+    private static func character(_ byte: UInt8) -> String { String(decoding: [byte], as: UTF8.self) }
+
+    private mutating func choice() throws(RegexSyntaxError) -> RegexNode {
+        var nodes = [try sequence()]
+        while rest.first == UInt8(ascii: "|") {
+            rest.removeFirst()
+            nodes.append(try sequence())
+        }
+        return nodes.count == 1 ? nodes[0] : .choice(nodes)
+    }
+
+    private mutating func sequence() throws(RegexSyntaxError) -> RegexNode {
+        var nodes: [RegexNode] = []
+        while let byte = rest.first, byte != UInt8(ascii: "|"), byte != UInt8(ascii: ")") {
+            let atom = try atom()
+            nodes.append(try repetition(of: atom))
+        }
+        return .sequence(nodes)
+    }
+
+    private mutating func repetition(of node: RegexNode) throws(RegexSyntaxError) -> RegexNode {
+        let bounds: (from: Int, to: Int?)
+        switch rest.first {
+        case UInt8(ascii: "*"): bounds = (0, nil)
+        case UInt8(ascii: "+"): bounds = (1, nil)
+        case UInt8(ascii: "?"): bounds = (0, 1)
+        case UInt8(ascii: "{"):
+            rest.removeFirst()
+            bounds = try counts()
+        default: return node
+        }
+        rest.removeFirst()
+        // Ignore the lazy modifier, because greedy and lazy quantifiers are equivalent when the whole string must
+        // match.
+        if rest.first == UInt8(ascii: "?") { rest.removeFirst() }
+        return .repeated(node, from: bounds.from, to: bounds.to)
+    }
+
+    /// Parses the bounds of a `{m,n}` quantifier, leaving the closing brace unconsumed.
+    private mutating func counts() throws(RegexSyntaxError) -> (from: Int, to: Int?) {
+        guard let end = rest.firstIndex(of: UInt8(ascii: "}")) else { throw .unfinished }
+        let text = String(decoding: rest[..<end], as: UTF8.self)
+        let parts = text.split(separator: ",", omittingEmptySubsequences: false)
+        let numbers = parts.map { part in part.utf8.allSatisfy { 0x30...0x39 ~= $0 } ? Int(part) : nil }
+        guard 1...2 ~= parts.count, let least = numbers[0], numbers.last! != nil || parts.last! == "" else {
+            throw .unsupported("{\(text)}")
+        }
+        let most = numbers.last!
+        guard max(least, most ?? 0) <= LinearRegex.maximumPlaces else { throw .tooLong }
+        if let most, most < least { throw .unsupported("{\(text)}") }
+        rest = rest[end...]
+        return (least, most)
+    }
+
+    private mutating func atom() throws(RegexSyntaxError) -> RegexNode {
+        let byte = rest.removeFirst()
+        switch byte {
+        case UInt8(ascii: "("): return try group()
+        case UInt8(ascii: "["): return .byte(try set())
+        case UInt8(ascii: "."): return .byte(ByteClass().inverted)
+        case .backslash: return .byte(try escaped())
+        case UInt8(ascii: "*"), UInt8(ascii: "+"), UInt8(ascii: "?"), UInt8(ascii: "{"), UInt8(ascii: "}"),
+            UInt8(ascii: "]"), UInt8(ascii: "^"), UInt8(ascii: "$"):
+            throw .unexpected(RegexParser.character(byte))
+        default: return .byte(ByteClass(CollectionOfOne(byte)))
+        }
+    }
+
+    private mutating func group() throws(RegexSyntaxError) -> RegexNode {
+        if rest.first == UInt8(ascii: "?") {
+            guard rest.dropFirst().first == UInt8(ascii: ":") else {
+                throw .unsupported("(" + String(decoding: rest.prefix(2), as: UTF8.self))
+            }
+            rest.removeFirst(2)
+        }
+        depth += 1
+        guard depth <= RegexParser.maximumDepth else { throw .tooLong }
+        let node = try choice()
+        guard rest.popFirst() == UInt8(ascii: ")") else { throw .unfinished }
+        depth -= 1
+        return node
+    }
+
+    /// Parses a character class whose opening bracket has been consumed.
+    private mutating func set() throws(RegexSyntaxError) -> ByteClass {
+        var set = ByteClass()
+        let isInverted = rest.first == UInt8(ascii: "^")
+        if isInverted { rest.removeFirst() }
+        while let byte = rest.popFirst(), byte != UInt8(ascii: "]") {
+            if byte == .backslash {
+                set.formUnion(try escaped())
+            } else if byte >= 0x80 || byte == UInt8(ascii: "[") {
+                throw .unsupported("[" + (byte >= 0x80 ? "…" : "["))
+            } else if rest.first == UInt8(ascii: "-"), let end = rest.dropFirst().first, end != UInt8(ascii: "]") {
+                guard byte <= end, end < 0x80, end != .backslash else {
+                    throw .unsupported("[\(RegexParser.character(byte))-")
+                }
+                rest.removeFirst(2)
+                set.formUnion(ByteClass(byte...end))
+            } else {
+                set.formUnion(ByteClass(CollectionOfOne(byte)))
+            }
+            if rest.isEmpty { throw .unfinished }
+        }
+        return isInverted ? set.inverted : set
+    }
+
+    /// Parses an escape sequence whose backslash has been consumed.
+    private mutating func escaped() throws(RegexSyntaxError) -> ByteClass {
+        guard let byte = rest.popFirst() else { throw .unfinished }
+        let digits = ByteClass(UInt8(ascii: "0")...UInt8(ascii: "9"))
+        let spaces = ByteClass("\t\n\u{b}\u{c}\r ".utf8)
+        var word = digits
+        for range in [UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z")] {
+            word.formUnion(ByteClass(range))
+        }
+        word.formUnion(ByteClass("_".utf8))
+        switch byte {
+        case UInt8(ascii: "d"): return digits
+        case UInt8(ascii: "D"): return digits.inverted
+        case UInt8(ascii: "s"): return spaces
+        case UInt8(ascii: "S"): return spaces.inverted
+        case UInt8(ascii: "w"): return word
+        case UInt8(ascii: "W"): return word.inverted
+        default:
+            guard !byte.isASCIILetterOrDigit, byte < 0x80 else {
+                throw .unsupported("\\" + RegexParser.character(byte))
+            }
+            return ByteClass(CollectionOfOne(byte))
+        }
+    }
+}

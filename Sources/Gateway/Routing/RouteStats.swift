@@ -1,0 +1,93 @@
+import Posix
+import Synchronization
+
+/// The request statistics of one route, since the route was added or the node started.
+package struct RouteStats: Sendable {
+    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
+    package var responses: [UInt64] = [0, 0, 0, 0, 0]
+    /// The number of requests that ended without a response, usually because the client disconnected.
+    package var abandoned: UInt64 = 0
+    /// The sum of the times from request head to last response byte, excluding tunnels. `durationBuckets` is the
+    /// histogram of those times.
+    package var duration = Nanoseconds.zero
+    package var durations = [UInt64](repeating: 0, count: RouteStats.bounds.count + 1)
+
+    package init() {}
+
+    /// The upper bounds of the duration histogram's buckets. There are few, because a gateway may have ten thousand
+    /// routes.
+    package static let bounds: [Nanoseconds] = (0..<8).map { .milliseconds(1 << (2 * UInt64($0))) }
+
+    package var requestCount: UInt64 { responses.reduce(abandoned, &+) }
+
+    fileprivate mutating func add(_ cells: RouteCounters) {
+        for index in responses.indices { responses[index] &+= cells[index] }
+        abandoned &+= cells[RouteCounters.offsetOfAbandoned]
+        duration = duration + Nanoseconds(cells[RouteCounters.offsetOfDuration])
+        for index in durations.indices { durations[index] &+= cells[RouteCounters.offsetOfDurations + index] }
+    }
+}
+
+/// One worker's counters for one route: two CPU cache lines that only this worker writes and any thread may read.
+struct RouteCounters {
+    fileprivate static let count = 16
+    fileprivate static let offsetOfAbandoned = 5
+    fileprivate static let offsetOfDuration = 6
+    fileprivate static let offsetOfDurations = 7
+
+    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+
+    /// - Parameter base: The start of the counters that a `RouteRuntime` owns.
+    @inline(__always)
+    init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) { cells = base + worker * RouteCounters.count }
+
+    fileprivate subscript(index: Int) -> UInt64 { cells[index].load(ordering: .relaxed) }
+
+    /// Counts a finished request. `status` is 0 if there was no response.
+    @inline(__always)
+    func count(status: UInt16, duration: Nanoseconds) {
+        switch status / 100 {
+        case 0: return cells[RouteCounters.offsetOfAbandoned].increase()
+        case 1: return cells[0].increase()
+        case let digit: cells[min(Int(digit), 5) - 1].increase()
+        }
+        cells[RouteCounters.offsetOfDuration].increase(by: duration.count)
+        cells[RouteCounters.offsetOfDurations + RouteCounters.bucket(of: duration)].increase()
+    }
+
+    /// Returns the histogram bucket for a duration. Each bucket's bound is four times the previous one.
+    @inline(__always)
+    private static func bucket(of duration: Nanoseconds) -> Int {
+        let milliseconds = duration.count / 1_000_000
+        return min((65 - milliseconds.leadingZeroBitCount) / 2, 8)
+    }
+}
+
+/// Owns the per-worker counters of a route, which survive configuration changes.
+final class RouteRuntime: @unchecked Sendable {
+    /// The start of the counters of all workers, which `RouteCounters` indexes by worker.
+    let cells: UnsafeMutablePointer<Atomic<UInt64>>
+    private let workers: Int
+
+    /// - Parameter workers: The number of workers that serve clients. The peer cache worker gets an extra block of
+    ///   counters that is never reported.
+    init(workers: Int) {
+        self.workers = workers
+        let count = (workers + 1) * RouteCounters.count
+        let memory = UnsafeMutableRawPointer.allocate(byteCount: count * MemoryLayout<UInt64>.stride, alignment: 64)
+        cells = memory.bindMemory(to: Atomic<UInt64>.self, capacity: count)
+        for index in 0..<count { (cells + index).initialize(to: Atomic(0)) }
+    }
+
+    deinit {
+        cells.deinitialize(count: (workers + 1) * RouteCounters.count)
+        UnsafeMutableRawPointer(cells).deallocate()
+    }
+
+    /// The sum of the counters of all workers that serve clients.
+    var measures: RouteStats {
+        var total = RouteStats()
+        for worker in 0..<workers { total.add(RouteCounters(cells, worker: worker)) }
+        return total
+    }
+}

@@ -1,0 +1,124 @@
+import Posix
+import Synchronization
+
+/// The request statistics of one upstream, since the upstream was added or the node started.
+package struct UpstreamStats: Equatable, Sendable {
+    /// The number of final responses by status class, from 1xx (tunnels) to 5xx, whether local or from a backend.
+    package var responses: [UInt64] = [0, 0, 0, 0, 0]
+    /// The number of attempts that were made after a request's first attempt.
+    package var retries: UInt64 = 0
+    /// The number of requests that were not retried because the retry budget was exhausted.
+    package var retriesRefused: UInt64 = 0
+    /// The number of requests that were also sent to a second backend. `hedgesWon` counts those where the second
+    /// backend's response was used.
+    package var hedges: UInt64 = 0
+    package var hedgesWon: UInt64 = 0
+    /// The number of requests that are currently waiting in the upstream's queue. `refused` counts those that found the
+    /// queue full.
+    package var waiting = 0
+    package var refused: UInt64 = 0
+    package var waitedTooLong: UInt64 = 0
+    /// The number of requests that ended without a response, usually because the client disconnected.
+    package var abandoned: UInt64 = 0
+    /// The number of bytes received from clients, including heads and framing. Bytes are counted when their request
+    /// ends.
+    package var bytesReceived: UInt64 = 0
+    package var bytesSent: UInt64 = 0
+    /// The times from request head to last response byte, including requests that waited for a backend in vain. Tunnels
+    /// are excluded, as are immediate local responses, which say nothing about the backends.
+    package var durations = LatencyHistogram()
+    /// The number of requests that got no complete response from a backend, indexed by the raw value of the
+    /// `FailureReason`.
+    package var failures = [UInt64](repeating: 0, count: FailureReason.allCases.count)
+
+    package init() {}
+
+    /// The total number of final responses of any status.
+    package var responseCount: UInt64 { responses.reduce(0, &+) }
+
+    package mutating func add(_ other: UpstreamStats) {
+        for index in responses.indices { responses[index] &+= other.responses[index] }
+        retries &+= other.retries
+        retriesRefused &+= other.retriesRefused
+        hedges &+= other.hedges
+        hedgesWon &+= other.hedgesWon
+        waiting += other.waiting
+        refused &+= other.refused
+        waitedTooLong &+= other.waitedTooLong
+        abandoned &+= other.abandoned
+        bytesReceived &+= other.bytesReceived
+        bytesSent &+= other.bytesSent
+        durations.add(other.durations)
+        for index in failures.indices { failures[index] &+= other.failures[index] }
+    }
+}
+
+/// One worker's counters for one upstream. Only that worker writes them, and any thread may read them.
+struct UpstreamCounters {
+    /// The number of counters per worker, rounded up to whole CPU cache lines to avoid false sharing.
+    static let count = (offsetOfFailures + FailureReason.allCases.count + 7) & ~7
+    private static let offsetOfRetries = 5
+    private static let offsetOfAbandoned = 6
+    private static let offsetOfReceived = 7
+    private static let offsetOfSent = 8
+    private static let offsetOfHedges = 9
+    private static let offsetOfHedgesWon = 10
+    private static let offsetOfDurations = 11
+    private static let offsetOfFailures = offsetOfDurations + HistogramCounters.count
+
+    private let cells: UnsafeMutablePointer<Atomic<UInt64>>
+
+    /// - Parameter base: The start of the counters that an `UpstreamRuntime` owns.
+    @inline(__always)
+    init(_ base: UnsafeMutablePointer<Atomic<UInt64>>, worker: Int) {
+        cells = base + worker * UpstreamCounters.count
+    }
+
+    @inline(__always)
+    func countRetry() { cells[UpstreamCounters.offsetOfRetries].increase() }
+
+    func countHedge() { cells[UpstreamCounters.offsetOfHedges].increase() }
+
+    func countHedgeWon() { cells[UpstreamCounters.offsetOfHedgesWon].increase() }
+
+    /// Counts a finished request. `status` is 0 if there was no response.
+    @inline(__always)
+    func count(
+        status: UInt16, _ failure: FailureReason?, duration: Nanoseconds, bytesReceived: UInt64, bytesSent: UInt64
+    ) {
+        cells[UpstreamCounters.offsetOfReceived].increase(by: bytesReceived)
+        cells[UpstreamCounters.offsetOfSent].increase(by: bytesSent)
+        if let failure { cells[UpstreamCounters.offsetOfFailures + failure.rawValue].increase() }
+        switch status / 100 {
+        case 0: return cells[UpstreamCounters.offsetOfAbandoned].increase()
+        case 1: return cells[0].increase()
+        case let digit: cells[min(Int(digit), 5) - 1].increase()
+        }
+        if failure?.isBackendsTime ?? true {
+            HistogramCounters(cells + UpstreamCounters.offsetOfDurations).record(duration)
+        }
+    }
+
+    var requests: Int {
+        let finished = (0..<5).reduce(cells[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)) {
+            $0 &+ cells[$1].load(ordering: .relaxed)
+        }
+        return Int(finished)
+    }
+
+    var snapshot: UpstreamStats {
+        var measures = UpstreamStats()
+        for index in measures.responses.indices { measures.responses[index] = cells[index].load(ordering: .relaxed) }
+        measures.retries = cells[UpstreamCounters.offsetOfRetries].load(ordering: .relaxed)
+        measures.hedges = cells[UpstreamCounters.offsetOfHedges].load(ordering: .relaxed)
+        measures.hedgesWon = cells[UpstreamCounters.offsetOfHedgesWon].load(ordering: .relaxed)
+        measures.abandoned = cells[UpstreamCounters.offsetOfAbandoned].load(ordering: .relaxed)
+        measures.bytesReceived = cells[UpstreamCounters.offsetOfReceived].load(ordering: .relaxed)
+        measures.bytesSent = cells[UpstreamCounters.offsetOfSent].load(ordering: .relaxed)
+        measures.durations = HistogramCounters(cells + UpstreamCounters.offsetOfDurations).snapshot
+        for index in measures.failures.indices {
+            measures.failures[index] = cells[UpstreamCounters.offsetOfFailures + index].load(ordering: .relaxed)
+        }
+        return measures
+    }
+}

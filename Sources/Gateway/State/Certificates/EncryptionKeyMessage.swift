@@ -1,0 +1,39 @@
+import Posix
+import TLS
+import VirtualIP
+
+/// A peer message with which nodes share the key that encrypts secrets. It is sent only over encrypted connections.
+package enum EncryptionKeyMessage: Sendable {
+    /// Asks any peer that has the key with this ID to send it.
+    case ask(UInt64)
+    case give(SealingKey)
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(PeerMessageKind.encryptionKey.rawValue)
+        switch self {
+        case .ask(let id):
+            writer.write(UInt8(1))
+            writer.write(id)
+        case .give(let key):
+            writer.write(UInt8(2))
+            writer.write(bytes: key.bytes)
+        }
+        return writer.bytes
+    }
+
+    package init(decoding bytes: [UInt8]) throws(BinaryDecodingError) {
+        var reader = BinaryReader(bytes)
+        try reader.expectVersion(PeerMessageKind.encryptionKey.rawValue)
+        switch try reader.read(UInt8.self) {
+        case 1: self = .ask(try reader.read())
+        case 2:
+            guard let key = SealingKey(bytes: try reader.readBytes("key", limit: SealingKey.byteCount)) else {
+                throw .invalid(what: "key", offset: 2)
+            }
+            self = .give(key)
+        case _: throw .invalid(what: "message kind", offset: 1)
+        }
+        try reader.finish()
+    }
+}

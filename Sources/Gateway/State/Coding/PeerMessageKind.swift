@@ -1,0 +1,14 @@
+/// The first byte of a message that one node sends to another outside the Raft log.
+///
+/// A `MigrationMessage` has no kind byte. It starts with its format version, which is lower than all of these values.
+package enum PeerMessageKind: UInt8 {
+    case supplement = 0xF0
+    case limits = 0xF1
+    case encryptionKey = 0xF2
+    case issuerKeys = 0xF3
+
+    package init?(of note: [UInt8]) {
+        guard let first = note.first else { return nil }
+        self.init(rawValue: first)
+    }
+}

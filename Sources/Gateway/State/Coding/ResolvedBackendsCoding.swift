@@ -1,0 +1,64 @@
+import Posix
+
+extension BackendDNSNameKey: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        upstream = try reader.readText("upstream name", limit: ClusterCommand.Limit.nameBytes)
+        name = try reader.readText("backend DNS name", limit: ClusterCommand.Limit.addressBytes)
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(upstream)
+        writer.write(name)
+    }
+}
+
+extension DNSEndpoint: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        address = try reader.read()
+        let offset = reader.offset
+        weight = Int(try reader.read(UInt16.self))
+        guard BackendEdit.weights.contains(weight) else { throw .invalid(what: "weight", offset: offset) }
+        isBackup = try reader.readFlag("backup")
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(address)
+        writer.write(UInt16(clamping: weight))
+        writer.write(UInt8(isBackup ? 1 : 0))
+    }
+}
+
+extension ResolvedBackendsChange.Entry: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        key = try reader.read()
+        endpoints = try reader.readList("endpoints", limit: DNSEndpoint.Limit.endpoints)
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(key)
+        writer.write(list: endpoints)
+    }
+}
+
+extension ResolvedBackendsChange: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        names = try reader.readList("names", limit: 2 * ResolvedBackends.Limit.names)
+        at = try reader.read()
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(list: names)
+        writer.write(at)
+    }
+}
+
+extension ResolvedBackends: BinaryCodable {
+    package init(from reader: inout BinaryReader) throws(BinaryDecodingError) {
+        let names = try reader.readList(of: ResolvedBackendsChange.Entry.self, "names", limit: 2 * Limit.names)
+        for one in names { entries[one.key] = one.endpoints }
+    }
+
+    package func write(to writer: inout BinaryWriter) {
+        writer.write(list: entries.sorted { $0.key < $1.key }.map { ResolvedBackendsChange.Entry($0.key, $0.value) })
+    }
+}

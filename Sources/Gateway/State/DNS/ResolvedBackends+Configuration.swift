@@ -1,0 +1,85 @@
+import Posix
+
+extension Upstream {
+    fileprivate func key(of name: BackendDNSName) -> BackendDNSNameKey {
+        BackendDNSNameKey(upstream: self.name, name: name.description)
+    }
+}
+
+extension GatewayConfiguration {
+    /// Returns the configuration with each upstream's DNS-resolved backends appended to its static ones.
+    package func joined(by named: ResolvedBackends) -> GatewayConfiguration {
+        var joined = self
+        for index in joined.upstreams.indices {
+            let upstream = upstreams[index]
+            var taken = Set(upstream.backends.map(\.address))
+            for name in upstream.names {
+                for endpoint in named.entries[upstream.key(of: name)] ?? []
+                where taken.insert(endpoint.address).inserted {
+                    joined.upstreams[index].backends.append(
+                        Backend(
+                            address: endpoint.address, weight: name.weight ?? endpoint.weight,
+                            isBackup: name.isBackup || endpoint.isBackup, name: name.serverName))
+                }
+            }
+        }
+        return joined
+    }
+
+    package var hasNames: Bool { upstreams.contains { !$0.names.isEmpty } }
+}
+
+extension ResolvedBackends {
+    /// Maps DNS answers to the upstreams of `configuration`. Names without an answer are omitted.
+    package init(_ configuration: GatewayConfiguration, _ answers: [DNSName: [DNSEndpoint]]) {
+        var room = Limit.endpoints
+        for upstream in configuration.upstreams where !upstream.names.isEmpty {
+            let configured = Set(upstream.backends.map(\.address))
+            for name in upstream.names {
+                let found = (answers[name.name] ?? []).map { endpoint in
+                    var endpoint = endpoint
+                    if endpoint.address.port == 0 { endpoint.address.port = name.port }
+                    return endpoint
+                }.filter { !configured.contains($0.address) }.prefix(room)
+                room -= found.count
+                if !found.isEmpty { entries[upstream.key(of: name)] = Array(found) }
+            }
+        }
+    }
+
+    /// Returns every DNS name in `configuration` with the endpoints that are stored for it.
+    package func names(of configuration: GatewayConfiguration) -> [DNSName: [DNSEndpoint]] {
+        var names: [DNSName: [DNSEndpoint]] = [:]
+        for upstream in configuration.upstreams {
+            for name in upstream.names {
+                let endpoints = (entries[upstream.key(of: name)] ?? []).map { endpoint in
+                    var endpoint = endpoint
+                    if case .host = name.name { endpoint.address.port = 0 }
+                    return endpoint
+                }
+                if names[name.name]?.isEmpty ?? true { names[name.name] = endpoints }
+            }
+        }
+        return names
+    }
+
+    /// Returns the DNS names in `configuration` that resolve to at least one of `backends`.
+    package func names(of configuration: GatewayConfiguration, among backends: Set<BackendKey>) -> Set<DNSName> {
+        Set(
+            configuration.upstreams.flatMap { upstream in
+                upstream.names.filter { name in
+                    let key = upstream.key(of: name)
+                    return entries[key]?.contains { backends.contains($0.backend(of: key)) } ?? false
+                }.map(\.name)
+            })
+    }
+
+    /// Returns the changes that update the stored endpoints to `answers` and remove names that are no longer in
+    /// `configuration`. A name without an answer keeps its current endpoints.
+    package func changes(to answers: ResolvedBackends, for configuration: GatewayConfiguration) -> [ResolvedBackendsChange.Entry] {
+        let wanted = Set(configuration.upstreams.flatMap { upstream in upstream.names.map(upstream.key) })
+        let gone = entries.keys.filter { !wanted.contains($0) }.map { ResolvedBackendsChange.Entry($0, []) }
+        let new = answers.entries.filter { wanted.contains($0.key) && entries[$0.key] != $0.value }
+        return (gone + new.map { ResolvedBackendsChange.Entry($0.key, $0.value) }).sorted { $0.key < $1.key }
+    }
+}

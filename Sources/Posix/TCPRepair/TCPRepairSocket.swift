@@ -1,0 +1,283 @@
+import CLinux
+import Glibc
+
+/// A TCP socket in repair mode (TCP_REPAIR, requires CAP_NET_ADMIN). The kernel sends nothing on it, and closing it
+/// does not notify the peer.
+///
+/// The kernel dictates the order of the calls (net/ipv4/tcp.c): addresses and sequence numbers before `connect`,
+/// options and queues after it, and windows last.
+package final class TCPRepairSocket {
+    private enum Queue: Int32 {
+        // The raw values are TCP_RECV_QUEUE and TCP_SEND_QUEUE.
+        case receive = 1
+        case send = 2
+    }
+
+    private static let established: UInt8 = 1
+
+    package let image: TCPConnectionImage
+    private var descriptor: FileDescriptor?
+    /// The bytes that a restored connection had not sent yet. They are written after repair mode ends, because in
+    /// repair mode they would count as sent.
+    private let unsent: ArraySlice<UInt8>
+
+    /// Returns the error that prevents this process from using TCP repair mode, or nil if the mode is available.
+    package static func obstacle() -> SystemError? {
+        do throws(SystemError) {
+            let probe = try Socket.open(family: AF_INET)
+            try Socket.set(probe.raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+            try Socket.setTransparent(probe.raw, isIPv4: true)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    /// Puts a connection into repair mode and captures its state. The caller must already have blocked incoming
+    /// packets, because data that is acknowledged after the capture is lost. Throws, and closes the socket silently,
+    /// unless the connection is in the ESTABLISHED state.
+    package init(capturing descriptor: consuming FileDescriptor) throws(SystemError) {
+        let raw = descriptor.raw
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        let information = try Self.information(raw)
+        guard information.tcpi_state == Self.established else { throw SystemError("move a connection", code: ENOTCONN) }
+        guard let local = Socket.localAddress(of: raw), let peer = Socket.peerAddress(of: raw) else {
+            throw SystemError("move a connection")
+        }
+        let options = try Self.options(raw, information)
+        let windows = try Self.get(raw, TCP_REPAIR_WINDOW, tcp_repair_window())
+        let (received, unread) = try Self.contents(of: .receive, raw, count: Self.count(raw, UInt(FIONREAD)))
+        let outstanding = try Self.count(raw, UInt(TIOCOUTQ))
+        let (written, unacknowledged) = try Self.contents(of: .send, raw, count: outstanding)
+        image = TCPConnectionImage(
+            local: local, peer: peer, options: options,
+            windows: .init(
+                sendWL1: windows.snd_wl1, send: windows.snd_wnd, largest: windows.max_window, receive: windows.rcv_wnd,
+                receiveUpdatedAt: windows.rcv_wup),
+            sendSequence: written &- UInt32(unacknowledged.count), unacknowledged: unacknowledged,
+            unsentCount: min(try Self.count(raw, UInt(SIOCOUTQNSD)), unacknowledged.count),
+            receiveSequence: received &- UInt32(unread.count), unread: unread)
+        unsent = []
+        self.descriptor = consume descriptor
+    }
+
+    /// Recreates a captured connection in this kernel. The local address need not be assigned to this machine yet.
+    /// Until `resume`, nothing is sent and incoming packets are dropped, because the connection's state is incomplete.
+    package init(restoring image: TCPConnectionImage) throws(SystemError) {
+        let socket = try Socket.open(family: image.local.family)
+        let raw = socket.raw
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        try Socket.setTransparent(raw, isIPv4: image.local.ip.isIPv4)
+        guard image.local.withSockaddr({ bind(raw, $0, $1) }) == 0 else {
+            throw SystemError("bind", image.local.description)
+        }
+        try Socket.ignoreArrivals(raw)
+        try Self.setSequence(image.receiveSequence, of: .receive, raw)
+        try Self.setSequence(image.sendSequence, of: .send, raw)
+        try Self.limitSegments(raw, to: image.options.maximumSegmentSize)
+        guard image.peer.withSockaddr({ connect(raw, $0, $1) }) == 0 else {
+            throw SystemError("restore the connection from", image.peer.description)
+        }
+        try Self.set(image.options, raw)
+        try Self.fill(.receive, raw, with: image.unread[...])
+        try Self.fill(.send, raw, with: image.unacknowledged.dropLast(image.unsentCount))
+        let windows = tcp_repair_window(
+            snd_wl1: image.windows.sendWL1, snd_wnd: image.windows.send, max_window: image.windows.largest,
+            rcv_wnd: image.windows.receive, rcv_wup: image.windows.receiveUpdatedAt)
+        try Self.set(raw, TCP_REPAIR_WINDOW, windows)
+        self.image = image
+        unsent = image.unacknowledged.suffix(image.unsentCount)
+        descriptor = consume socket
+    }
+
+    /// Leaves repair mode so that the connection continues on this machine. If there is unacknowledged data, a window
+    /// probe immediately asks the peer what it has received. Call this at most once.
+    package func resume() throws(SystemError) -> FileDescriptor {
+        guard let socket = descriptor.take() else { preconditionFailure("resumed twice") }
+        let raw = socket.raw
+        try Self.heedArrivals(raw)
+        let mode = image.unacknowledged.isEmpty ? TCP_REPAIR_OFF_NO_WP : TCP_REPAIR_OFF
+        try Self.endRepair(raw, mode)
+        Socket.setNoDelay(raw)
+        try Self.write(unsent, raw)
+        Socket.limitUnsent(raw)
+        return socket
+    }
+
+    /// Destroys the connection without notifying the peer, even if other descriptors refer to it.
+    package func abandon() {
+        guard let socket = descriptor.take() else { return }
+        Self.abandon(socket.raw)
+    }
+
+    /// The parts of a TCP connection's state that the kernel only reveals in repair mode.
+    package struct SequenceState: Sendable {
+        /// The next sequence number to send.
+        package var send: UInt32
+        package var receive: UInt32
+        /// The current value of the connection's TCP timestamp clock.
+        package var timestamp: UInt32
+        package var maximumSegmentSize: UInt32
+    }
+
+    /// Reads the sequence state of a live connection by briefly entering repair mode. Call this only while there is
+    /// nothing to send.
+    package static func position(of raw: Int32) throws(SystemError) -> SequenceState {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        defer { try? endRepair(raw, TCP_REPAIR_OFF_NO_WP) }
+        return SequenceState(
+            send: try sequence(of: .send, raw), receive: try sequence(of: .receive, raw),
+            timestamp: try get(raw, TCP_TIMESTAMP, UInt32(0)),
+            maximumSegmentSize: UInt32(clamping: try get(raw, TCP_MAXSEG, Int32(0))))
+    }
+
+    /// Destroys the connection of `raw` without notifying the peer, even if other descriptors refer to it.
+    package static func abandon(_ raw: Int32) {
+        try? Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, TCP_REPAIR_ON)
+        Socket.abort(raw)
+    }
+
+    /// Leaves repair mode. Doing so clears the socket's address reuse flag, so the reuse options are set again to let
+    /// other sockets listen on the port.
+    private static func endRepair(_ raw: Int32, _ mode: Int32) throws(SystemError) {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR, mode)
+        try Socket.set(raw, SOL_SOCKET, SO_REUSEADDR, 1)
+        try Socket.set(raw, SOL_SOCKET, SO_REUSEPORT, 1)
+    }
+
+    // MARK: Capture
+
+    private static func information(_ raw: Int32) throws(SystemError) -> tcp_info {
+        var information = tcp_info()
+        var length = socklen_t(MemoryLayout<tcp_info>.size)
+        guard getsockopt(raw, Int32(IPPROTO_TCP), TCP_INFO, &information, &length) == 0 else {
+            throw SystemError("move a connection")
+        }
+        return information
+    }
+
+    private static func options(_ raw: Int32, _ information: tcp_info) throws(SystemError) -> TCPConnectionImage.Options
+    {
+        func has(_ option: Int32) -> Bool { Int32(information.tcpi_options) & option != 0 }
+        let scales = TCPConnectionImage.WindowScales(
+            sending: information.tcpi_snd_wscale, receiving: information.tcpi_rcv_wscale)
+        return TCPConnectionImage.Options(
+            maximumSegmentSize: UInt32(clamping: try get(raw, TCP_MAXSEG, Int32(0))),
+            windowScales: has(TCPI_OPT_WSCALE) ? scales : nil,
+            hasSelectiveAcknowledgements: has(TCPI_OPT_SACK),
+            timestamp: has(TCPI_OPT_TIMESTAMPS) ? try get(raw, TCP_TIMESTAMP, UInt32(0)) : nil)
+    }
+
+    /// Returns the sequence number that follows the last byte of `queue`, and the bytes in the queue.
+    private static func contents(
+        of queue: Queue, _ raw: Int32, count: Int
+    ) throws(SystemError) -> (UInt32, [UInt8]) {
+        let sequence = try sequence(of: queue, raw)
+        guard count <= TCPConnectionImage.queueLimit else { throw SystemError("move a connection", code: EMSGSIZE) }
+        if count == 0 { return (sequence, []) }
+        var bytes = [UInt8](repeating: 0, count: count)
+        let taken = retryingOnInterrupt { recv(raw, &bytes, count, Int32(MSG_PEEK) | Int32(MSG_DONTWAIT)) }
+        guard taken == count else { throw SystemError("move a connection", code: taken < 0 ? errno : EMSGSIZE) }
+        return (sequence, bytes)
+    }
+
+    private static func sequence(of queue: Queue, _ raw: Int32) throws(SystemError) -> UInt32 {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR_QUEUE, queue.rawValue)
+        return try get(raw, TCP_QUEUE_SEQ, UInt32(0))
+    }
+
+    private static func count(_ raw: Int32, _ request: UInt) throws(SystemError) -> Int {
+        var count: Int32 = 0
+        guard ioctl(raw, request, &count) == 0 else { throw SystemError("move a connection") }
+        return Int(count)
+    }
+
+    // MARK: Restore
+
+    private static func heedArrivals(_ raw: Int32) throws(SystemError) {
+        do throws(SystemError) { try Socket.set(raw, SOL_SOCKET, SO_DETACH_FILTER, 0) } catch {
+            // A socket that was captured on this machine has no filter to detach.
+            if error.code != ENOENT { throw error }
+        }
+    }
+
+    private static func setSequence(_ sequence: UInt32, of queue: Queue, _ raw: Int32) throws(SystemError) {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR_QUEUE, queue.rawValue)
+        try set(raw, TCP_QUEUE_SEQ, sequence)
+    }
+
+    /// Sets the MSS, which `connect` uses to size segments. An MSS that is set later through the repair options only
+    /// takes effect when the path changes, so segments would have the default size of 536 bytes (RFC 9293 section
+    /// 3.7.1).
+    private static func limitSegments(_ raw: Int32, to bytes: UInt32) throws(SystemError) {
+        let accepted: ClosedRange<UInt32> = 88...32767
+        try Socket.set(
+            raw, Int32(IPPROTO_TCP), TCP_MAXSEG, Int32(min(max(bytes, accepted.lowerBound), accepted.upperBound)))
+    }
+
+    private static func set(_ options: TCPConnectionImage.Options, _ raw: Int32) throws(SystemError) {
+        // Set the window scales even if scaling was not negotiated. Otherwise the socket would use the scale that
+        // `connect` chose to offer.
+        let scales = options.windowScales ?? TCPConnectionImage.WindowScales(sending: 0, receiving: 0)
+        var list = [
+            tcp_repair_opt(opt_code: UInt32(TCPOPT_MAXSEG), opt_val: options.maximumSegmentSize),
+            tcp_repair_opt(
+                opt_code: UInt32(TCPOPT_WINDOW), opt_val: UInt32(scales.sending) | UInt32(scales.receiving) << 16),
+        ]
+        if options.hasSelectiveAcknowledgements {
+            list.append(tcp_repair_opt(opt_code: UInt32(TCPOPT_SACK_PERMITTED), opt_val: 0))
+        }
+        if let timestamp = options.timestamp {
+            list.append(tcp_repair_opt(opt_code: UInt32(TCPOPT_TIMESTAMP), opt_val: 0))
+            try set(raw, TCP_TIMESTAMP, timestamp)
+        }
+        let result = list.withUnsafeBytes {
+            setsockopt(raw, Int32(IPPROTO_TCP), TCP_REPAIR_OPTIONS, $0.baseAddress!, socklen_t($0.count))
+        }
+        guard result == 0 else { throw SystemError("restore a connection's options") }
+    }
+
+    private static func fill(_ queue: Queue, _ raw: Int32, with bytes: ArraySlice<UInt8>) throws(SystemError) {
+        try Socket.set(raw, Int32(IPPROTO_TCP), TCP_REPAIR_QUEUE, queue.rawValue)
+        try write(bytes, raw)
+    }
+
+    /// Writes all of `bytes` or throws. The socket buffers are enlarged if necessary.
+    private static func write(_ bytes: ArraySlice<UInt8>, _ raw: Int32) throws(SystemError) {
+        let piece = 32 << 10
+        if bytes.count > piece {
+            try Socket.enlarge(raw, .sending, toHold: 2 * bytes.count)
+            try Socket.enlarge(raw, .receiving, toHold: 2 * bytes.count)
+        }
+        var rest = bytes
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { bytes in
+                retryingOnInterrupt {
+                    Glibc.send(raw, bytes.baseAddress!, min(bytes.count, piece), Int32(MSG_NOSIGNAL))
+                }
+            }
+            guard count > 0 else { throw SystemError("restore a connection's queues") }
+            rest = rest.dropFirst(count)
+        }
+    }
+
+    private static func get<Value: BitwiseCopyable>(
+        _ raw: Int32, _ option: Int32, _ initial: Value
+    ) throws(SystemError) -> Value {
+        var value = initial
+        var length = socklen_t(MemoryLayout<Value>.size)
+        guard getsockopt(raw, Int32(IPPROTO_TCP), option, &value, &length) == 0 else {
+            throw SystemError("getsockopt", "TCP/\(option)")
+        }
+        return value
+    }
+
+    private static func set<Value: BitwiseCopyable>(
+        _ raw: Int32, _ option: Int32, _ value: Value
+    ) throws(SystemError) {
+        var value = value
+        guard setsockopt(raw, Int32(IPPROTO_TCP), option, &value, socklen_t(MemoryLayout<Value>.size)) == 0 else {
+            throw SystemError("setsockopt", "TCP/\(option)")
+        }
+    }
+}

@@ -1,0 +1,137 @@
+import Posix
+
+/// The volatile state of a follower in the current term, including the replies that it has yet to send.
+struct FollowerState: Hashable, Sendable {
+    /// The highest index at which the local log is known to match the leader's. Committed entries always match (Leader
+    /// Completeness).
+    var matched: LogIndex
+    /// The highest match index that was reported to the leader.
+    var acknowledged: LogIndex
+    /// The index that the next append reply must cover. The leader is waiting for that reply even if the index was
+    /// reported before.
+    var owedAcknowledgement: LogIndex?
+    /// The stamp of the newest heartbeat round that this node has replied to.
+    var answered = HeartbeatStamp.never
+    var owedVote: PendingVote?
+    /// The send time of a long-lease request that will be granted as soon as the promise is durable.
+    var owedGrant: Instant?
+    var receiving: IncomingSnapshot?
+    /// The last snapshot that could not be installed, and the time after which it is accepted again.
+    var refusedSnapshot: RejectedSnapshot?
+
+    init(matched: LogIndex) {
+        self.matched = matched
+        acknowledged = matched
+    }
+}
+
+struct PendingVote: Hashable, Sendable {
+    var candidate: NodeID
+    var attempt: UInt64
+}
+
+struct RejectedSnapshot: Hashable, Sendable {
+    var last: LogPosition
+    var until: Instant
+}
+
+/// The follower's handling of heartbeats and AppendEntries requests (Raft paper section 5.3).
+extension Raft {
+    /// Returns true, and records the contact, if `sender` is the leader of the current term. A stale leader is notified
+    /// of the newer term.
+    mutating func accepts(leaderOf term: Term, _ sender: NodeID) -> Bool {
+        guard term == self.term else {
+            send(.newerTerm(NewerTermNotice(term: self.term)), to: sender)
+            return false
+        }
+        guard leadership == nil else { return false }
+        becomeFollower(in: term, of: sender)
+        noteContact(with: sender)
+        return true
+    }
+
+    /// Replies to a heartbeat immediately, because the leader's lease must not depend on a disk write. A heartbeat that
+    /// repeats an acknowledged round only advances the commit index.
+    mutating func handleHeartbeat(_ heartbeat: Heartbeat, from sender: NodeID) {
+        guard accepts(leaderOf: heartbeat.term, sender) else { return }
+        commit(through: min(heartbeat.commit, following.matched))
+        guard heartbeat.stamp > following.answered else { return }
+        following.answered = heartbeat.stamp
+        take(heartbeat.grant, round: heartbeat.stamp.round)
+        sendHeartbeatReply(to: sender)
+    }
+
+    mutating func sendHeartbeatReply(to leader: NodeID) { send(.heartbeatReply(heartbeatReply), to: leader) }
+
+    var heartbeatReply: HeartbeatReply {
+        HeartbeatReply(
+            term: term, stamp: following.answered, matched: min(following.matched, writes.durable), borrower: statement)
+    }
+
+    mutating func handleAppendRequest(_ request: AppendRequest, from sender: NodeID) {
+        guard accepts(leaderOf: request.term, sender), request.isWellFormed else { return }
+        var previous = request.previous
+        var entries = request.entries[...]
+        if previous.index < commit {
+            // Skip the entries that are committed locally. They match the leader's log and may already be compacted.
+            entries = entries.drop { $0.index <= commit }
+            previous = LogPosition(term: log.term(at: commit) ?? .zero, index: commit)
+            if let first = entries.first, first.index != commit.next { return }
+        } else if !log.holds(previous) {
+            let hint = log.lastPosition(atOrBefore: previous.index, term: previous.term)
+            let outcome = AppendReply.Outcome.conflict(rejected: previous.index, hint: hint)
+            return send(.appendReply(AppendReply(term: term, outcome: outcome)), to: sender)
+        }
+        guard store(entries) else { return }
+        let matched = LogIndex(previous.index.number + UInt64(entries.count))
+        following.matched = max(following.matched, matched)
+        following.owedAcknowledgement = max(following.owedAcknowledgement ?? .zero, following.matched)
+        commit(through: min(request.commit, following.matched))
+    }
+
+    /// Appends `entries`, truncating the log only from the first conflicting entry, because an older message may arrive
+    /// late.
+    ///
+    /// - Returns: False if there is not enough disk space. The log is then unchanged, and the leader will resend the
+    ///   entries.
+    private mutating func store(_ entries: ArraySlice<LogEntry>) -> Bool {
+        guard let start = entries.firstIndex(where: { !log.holds($0.position) }) else { return true }
+        guard hasRoom(for: entries[start...]) else { return false }
+        use(entries[start...])
+        let first = entries[start].index
+        if first <= log.last.index {
+            writes.truncated(from: first)
+            for entry in log.truncate(from: first) { failIfOwn(entry) }
+        }
+        for entry in entries[start...] { log.append(entry) }
+        return true
+    }
+
+    private mutating func failIfOwn(_ entry: LogEntry) {
+        if case .command(let proposal, _) = entry.payload, proposal.node == id { fail(proposal, .superseded) }
+    }
+
+    /// Reports the durable match index to the leader. One reply per turn covers all appends since the previous reply.
+    mutating func acknowledgeAppends() {
+        guard let leader else { return }
+        let durable = min(following.matched, writes.durable)
+        let isOwed = following.owedAcknowledgement.map { durable >= $0 } ?? false
+        guard isOwed || durable > following.acknowledged else { return }
+        if isOwed { following.owedAcknowledgement = nil }
+        following.acknowledged = durable
+        send(.appendReply(AppendReply(term: term, outcome: .matched(durable))), to: leader)
+    }
+}
+
+extension AppendRequest {
+    /// Whether the entries follow `previous` without gaps, with terms that never decrease and do not exceed the
+    /// leader's term.
+    fileprivate var isWellFormed: Bool {
+        var last = previous
+        for entry in entries {
+            guard entry.index == last.index.next, entry.term >= last.term, entry.term <= term else { return false }
+            last = entry.position
+        }
+        return true
+    }
+}

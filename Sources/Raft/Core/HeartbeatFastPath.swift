@@ -1,0 +1,120 @@
+import Posix
+
+/// A heartbeat without a grant, or a heartbeat reply without a borrower report. Nearly all traffic between nodes has
+/// this form.
+package struct FastPathHeartbeat: Sendable {
+    package var term: Term
+    package var stamp: HeartbeatStamp
+    /// In a heartbeat, the leader's commit index. In a reply, the follower's durable match index.
+    package var index: LogIndex
+
+    package init(term: Term, stamp: HeartbeatStamp, index: LogIndex) {
+        self.term = term
+        self.stamp = stamp
+        self.index = index
+    }
+}
+
+extension Heartbeat {
+    package init(_ plain: FastPathHeartbeat) { self.init(term: plain.term, stamp: plain.stamp, commit: plain.index) }
+}
+
+extension HeartbeatReply {
+    package init(_ plain: FastPathHeartbeat) { self.init(term: plain.term, stamp: plain.stamp, matched: plain.index) }
+}
+
+/// The fast path for heartbeats and replies that only confirm liveness. It bypasses `tick`, `step` and `ready`, which
+/// would produce the same result.
+///
+/// Call these methods only while `ready()` has no pending work.
+extension Raft {
+    /// The parts of the core's state that advance with every heartbeat.
+    package struct HeartbeatState: Sendable {
+        package var lease: Lease?
+        /// The latest time at which `tick` must be called.
+        package var deadline: Instant
+    }
+
+    /// Returns the current lease and deadline. The method changes nothing. It is `mutating` only so that a class that
+    /// stores the core need not copy it for the call.
+    package mutating func pulse() -> HeartbeatState { HeartbeatState(lease: lease, deadline: nextDeadline) }
+
+    /// Starts the next heartbeat round and passes its heartbeats to `send`, provided that there is no other work.
+    ///
+    /// - Parameter lease: The lease from the latest `heartbeatState()`.
+    /// - Returns: False if the regular path is needed. In that case only the clock may have advanced.
+    package mutating func beat(at now: Instant, by lease: Lease?, _ send: (FastPathHeartbeat, NodeID) -> Void) -> Bool {
+        guard leadership?.isDue(at: now, last: log.last.index, commit: commit) == true, membership.joining.isEmpty,
+            borrowed == nil, hardState.promised == .zero
+        else { return false }
+        advanceClock(to: now)
+        // A valid lease implies check-quorum, because it requires acknowledgements within an even shorter time.
+        guard lease.map({ self.now < $0.validUntil }) == true || hearsQuorum else { return false }
+        let (term, commit, next) = (self.term, self.commit, self.now + timing.heartbeat)
+        leadership?.beginRound(at: self.now, next: next) { stamp, peer in
+            send(FastPathHeartbeat(term: term, stamp: stamp, index: commit), peer)
+        }
+        return true
+    }
+
+    /// Handles a heartbeat that only confirms liveness and returns the reply. Returns nil, without processing the
+    /// heartbeat, if it needs the regular path.
+    package mutating func answer(
+        _ heartbeat: FastPathHeartbeat, from sender: NodeID, at now: Instant
+    ) -> FastPathHeartbeat? {
+        guard heartbeat.term == term, leader == sender, heartbeat.stamp > following.answered,
+            heartbeat.index <= commit, wish == nil, borrowed == nil, hardState.promised == .zero,
+            plausibility.claims.isEmpty
+        else { return nil }
+        advanceClock(to: now)
+        noteContact(with: sender)
+        following.answered = heartbeat.stamp
+        return FastPathHeartbeat(term: term, stamp: heartbeat.stamp, index: min(following.matched, writes.durable))
+    }
+
+    /// Handles a heartbeat reply that only confirms liveness. Returns false, without processing the reply, if it needs
+    /// the regular path.
+    package mutating func confirm(_ answer: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
+        guard answer.term == term, plausibility.claims.isEmpty,
+            leadership?.confirm(answer, from: sender, at: max(now, self.now)) == true
+        else { return false }
+        advanceClock(to: now)
+        return true
+    }
+}
+
+// The methods in this extension are all `mutating` so that calling them does not copy the state.
+extension LeaderState {
+    /// Returns whether a heartbeat round is due and nothing else is pending: all entries are committed, every member
+    /// has them and knows the commit index, and no read or transfer is waiting.
+    fileprivate mutating func isDue(at now: Instant, last: LogIndex, commit: LogIndex) -> Bool {
+        guard now >= heartbeatDue, commit == last, handover == nil, waitingReads.isEmpty else { return false }
+        for position in peers.indices where !peers[position].isAtRest(last: last, commit: commit) { return false }
+        return true
+    }
+
+    fileprivate mutating func beginRound(at now: Instant, next: Instant, _ send: (HeartbeatStamp, NodeID) -> Void) {
+        stamp = HeartbeatStamp(round: stamp.round + 1, sentAt: now)
+        heartbeatDue = next
+        for position in peers.indices { send(stamp, peers[position].id) }
+    }
+
+    fileprivate mutating func confirm(_ answer: FastPathHeartbeat, from sender: NodeID, at now: Instant) -> Bool {
+        guard waitingReads.isEmpty, answer.stamp <= stamp else { return false }
+        for position in peers.indices where peers[position].id == sender {
+            guard peers[position].matched == answer.index else { return false }
+            peers[position].lastContact = now
+            peers[position].acknowledge(answer.stamp)
+            return true
+        }
+        return false
+    }
+}
+
+extension ReplicationProgress {
+    /// Returns whether this member is fully up to date, is not being removed and has no loans.
+    fileprivate mutating func isAtRest(last: LogIndex, commit: LogIndex) -> Bool {
+        guard case .replicate = mode else { return false }
+        return matched == last && sentCommit == commit && departure == nil && !lending.isActive
+    }
+}

@@ -1,0 +1,122 @@
+import Posix
+
+/// The volatile state of a leader in its term.
+struct LeaderState: Hashable, Sendable {
+    /// The replication state of all other members, sorted by ID, followed by removed members that are still being
+    /// notified of their removal.
+    var peers: [ReplicationProgress]
+    /// The stamp of the newest heartbeat round that was sent.
+    var stamp = HeartbeatStamp.never
+    var heartbeatDue: Instant
+    /// Whether the next `ready()` must send a heartbeat round, for example because reads are waiting or this node was
+    /// just elected.
+    var heartbeatWanted = true
+    /// The deadline for sending the newest commit index to the members.
+    var commitNoticeDue = Instant.distantFuture
+    let electedAt: Instant
+    /// The time until which an earlier leader's lease may be valid. Before it, this leader does not commit, claim
+    /// resources or serve reads.
+    let claimableFrom: Instant
+    /// The previous leader, if it is known that no other node led in between. That node stops using all of its
+    /// resources by `claimableFrom`.
+    let formerLeader: NodeID?
+    /// The latest time at which an earlier leader, or a previous process of this node, can have issued a grant.
+    var inheritedFrom: Instant
+    /// Whether this process took over the term's leadership from a previous process of the same node.
+    var isContinued = false
+    /// Whether the lease was surrendered. A surrendered lease is never regained in the same term.
+    var leaseSurrendered = false
+    /// The index of the no-op entry that starts the term. No read is served before it is committed (etcd#7331).
+    let firstOfTerm: LogIndex
+    var uncommittedWeight: Int
+    var handover: LeadershipHandover?
+    var longLease: LongLease?
+    /// The reads that are waiting for leadership to be confirmed, ordered by heartbeat round.
+    var waitingReads: [UnconfirmedRead] = []
+
+    init(log: RaftLog, commit: LogIndex, self id: NodeID, claimableFrom: Instant, formerLeader: NodeID?, now: Instant) {
+        firstOfTerm = log.last.index.next
+        peers = log.membership.everyone.filter { $0 != id }.map { ReplicationProgress(id: $0, next: log.last.index.next) }
+        heartbeatDue = now
+        electedAt = now
+        self.claimableFrom = claimableFrom
+        self.formerLeader = formerLeader
+        inheritedFrom = claimableFrom
+        uncommittedWeight = log.entries(commit.next, through: log.last.index).reduce(0) { $0 + $1.weight }
+    }
+
+    /// Returns the leader's earliest deadline other than the next heartbeat round.
+    func nextDeadline(now: Instant, commit: LogIndex, last: LogIndex) -> Instant {
+        var deadline = commitNoticeDue
+        if commit < last && claimableFrom > now { deadline = min(deadline, claimableFrom) }
+        if let handover { deadline = min(deadline, handover.deadline) }
+        for peer in peers { deadline = min(deadline, peer.lending.nextEnd) }
+        return deadline
+    }
+
+    func index(of peer: NodeID) -> Int? { peers.firstIndex { $0.id == peer } }
+
+    func progress(of peer: NodeID) -> ReplicationProgress? { peers.first { $0.id == peer } }
+
+    /// Returns the newest heartbeat round that `node` has acknowledged. The leader implicitly acknowledges each round
+    /// that it sends.
+    func acknowledged(by node: NodeID, self id: NodeID) -> HeartbeatStamp {
+        node == id ? stamp : index(of: node).map { peers[$0].acknowledged } ?? .never
+    }
+}
+
+/// The leader's timers: heartbeats, check-quorum and other deadlines.
+extension Raft {
+    mutating func tickLeader() {
+        forgetOldPromise()
+        guard hearsQuorum else { return becomeFollower(in: term, of: nil) }
+        if let handover = leadership?.handover, now >= handover.deadline { return endOverdue(handover) }
+        if let due = leadership?.heartbeatDue, now >= due { leadership?.heartbeatWanted = true }
+        if let peers = leadership?.peers {
+            for position in peers.indices where peers[position].isOverdue(at: now) {
+                leadership?.peers[position].probe(from: peers[position].matched.next)
+            }
+        }
+        dismissDeparted()
+        advanceCommit()
+        continueMembershipChange()
+        serveWaitingReads()
+    }
+
+    /// Whether a majority acknowledged a heartbeat that was sent within the minimum election timeout (check-quorum). A
+    /// leader that can only send, or that is only reachable through other nodes, steps down (openraft#2080).
+    var hearsQuorum: Bool {
+        guard let leadership else { return false }
+        if leadership.peers.isEmpty { return true }
+        let acknowledged = membership.majorityValue { leadership.acknowledged(by: $0, self: id).sentAt }
+        guard let acknowledged else { return false }
+        if let end = longLeaseEnd, now < end { return true }
+        return now - max(acknowledged, leadership.electedAt) <= timing.electionMinimum
+    }
+
+    mutating func sendWantedHeartbeats() {
+        guard var leadership, leadership.heartbeatWanted else { return }
+        leadership.heartbeatWanted = false
+        leadership.heartbeatDue = now + timing.heartbeat
+        leadership.stamp = HeartbeatStamp(round: leadership.stamp.round + 1, sentAt: now)
+        for position in leadership.peers.indices { leadership.peers[position].sentCommit = commit }
+        self.leadership = leadership
+        for (position, peer) in leadership.peers.enumerated() {
+            let grant = grant(to: position, round: leadership.stamp.round)
+            let heartbeat = Heartbeat(term: term, stamp: leadership.stamp, commit: commit, grant: grant)
+            send(.heartbeat(heartbeat), to: peer.id)
+        }
+        serveWaitingReads()
+    }
+
+    mutating func handleHeartbeatReply(_ reply: HeartbeatReply, from sender: NodeID) {
+        guard let position = leadership?.index(of: sender), reply.term == term else { return }
+        guard let sent = leadership?.stamp, reply.stamp <= sent else { return }
+        leadership?.peers[position].lastContact = now
+        leadership?.peers[position].acknowledge(reply.stamp)
+        if let statement = reply.borrower { leadership?.peers[position].lending.heard(statement, at: now) }
+        leadership?.peers[position].heard(matched: reply.matched)
+        noteMatch(reply.matched, of: position, byAppend: false)
+        serveWaitingReads()
+    }
+}

@@ -1,0 +1,211 @@
+import Posix
+
+package enum RaftRole: Equatable, Sendable {
+    case follower
+    /// The node is running a pre-vote, which tests whether it could win without disrupting the cluster.
+    case preCandidate
+    case candidate
+    case leader
+}
+
+/// The period during which a leader may act alone, for example to hold a virtual address or serve reads.
+package struct Lease: Equatable, Sendable {
+    package var term: Term
+    /// The end of the lease on the local clock. Compare it with the current time before every use.
+    package var validUntil: Instant
+    /// The time until which an earlier leader's lease may be valid. Nothing may be claimed before it.
+    package var claimableFrom: Instant
+
+    package init(term: Term, validUntil: Instant, claimableFrom: Instant) {
+        self.term = term
+        self.validUntil = validUntil
+        self.claimableFrom = claimableFrom
+    }
+
+    package func isHeld(at now: Instant) -> Bool { claimableFrom <= now && now < validUntil }
+}
+
+/// A copy of the externally visible state of the Raft core.
+package struct RaftCoreStatus: Sendable {
+    package var id: NodeID
+    package var role: RaftRole
+    package var term: Term
+    package var leader: NodeID?
+    package var commit: LogIndex
+    package var applied: LogIndex
+    package var last: LogPosition
+    /// The highest index that is durable in the local log.
+    package var durable: LogIndex
+    package var snapshot: LogIndex
+    /// The commit index that is durable on the local disk.
+    package var recordedCommit: LogIndex
+    /// Whether the applied state may still be older than one that this node served before it restarted.
+    package var isReplaying: Bool
+    /// The effective membership, which may not be committed yet.
+    package var membership: Membership
+    package var committedMembership: Membership
+    /// The leader lease, or nil if this node is not the leader, has not obtained a lease yet or has surrendered it.
+    package var lease: Lease?
+    /// The end of the long lease that a majority has promised this leader, if any (see LongLease.swift).
+    package var pauseEnd: Instant?
+    /// On a leader, whether a quorum has replied within the election timeout. On other nodes, whether a leader is
+    /// known.
+    package var hasQuorum: Bool
+    /// The status of the other members. The list is empty unless this node is the leader.
+    package var peers: [PeerStatus]
+    /// The resources that a leader has lent to this node, as opposed to those that it holds under its own lease.
+    package var borrowed: BorrowedResources?
+    package var lending: LendingStatus
+    /// The voter to which this leader would transfer leadership, or nil on other nodes.
+    package var nextLeader: NodeID?
+
+    /// Whether the committed membership includes this node. This is how a node learns that it was removed.
+    package var isMember: Bool { committedMembership.contains(id) }
+}
+
+package struct PeerStatus: Sendable {
+    package var id: NodeID
+    /// The highest index at which the peer's log is durable and matches the leader's.
+    package var matched: LogIndex
+    package var lastContact: Instant
+    package var receivesSnapshot: Bool
+    /// Whether the peer has reported in this term that it is willing to borrow resources.
+    package var isWilling: Bool
+    /// The granted resources that the peer no longer wants.
+    package var returned: [LendableResource]
+    /// The resources that the peer may use now or will receive with the next grant. Only this term's loans are
+    /// included. See `LendingStatus` for earlier terms.
+    package var claims: [LendableResource]
+    /// The resources in `claims` that have already been granted to the peer.
+    package var granted: [LendableResource]
+    package var pauses: Bool
+    /// Whether the peer has acknowledged a long grant.
+    package var hasLongGrant: Bool
+    /// The time by which all of this term's long grants to the peer have expired.
+    package var longGrantsEnd: Instant
+
+    package init(
+        id: NodeID, matched: LogIndex, lastContact: Instant, receivesSnapshot: Bool, isWilling: Bool = false,
+        returned: [LendableResource] = [], claims: [LendableResource] = [], granted: [LendableResource] = [], pauses: Bool = false,
+        hasLongGrant: Bool = false, longGrantsEnd: Instant = .zero
+    ) {
+        self.pauses = pauses
+        self.hasLongGrant = hasLongGrant
+        self.longGrantsEnd = longGrantsEnd
+        self.id = id
+        self.matched = matched
+        self.lastContact = lastContact
+        self.receivesSnapshot = receivesSnapshot
+        self.isWilling = isWilling
+        self.returned = returned
+        self.claims = claims
+        self.granted = granted
+    }
+}
+
+/// The information that a host needs in order to lend resources safely, in particular about grants of earlier leaders.
+package struct LendingStatus: Sendable {
+    /// Whether this node is the leader and has applied everything that was committed in earlier terms.
+    package var knowsState: Bool
+    /// Whether this node has applied every entry that was in its log at startup.
+    package var hasReplayed: Bool
+    /// The time until which grants from earlier terms may be in use. It is `distantFuture` unless this node is the
+    /// leader.
+    package var inheritedUntil: Instant
+    /// The time until which long grants from earlier terms may be in use. It is `distantFuture` unless this node is the
+    /// leader.
+    package var longInheritedUntil: Instant
+    /// Whether this leader took over the term from a previous process of the same node.
+    package var isContinued: Bool
+    /// The maximum duration of a regular grant on any node's clock.
+    package var grantGuard: Nanoseconds
+    /// The previous leader, which uses no resources from earlier terms after `Lease.claimableFrom`. Nil if it is not
+    /// known.
+    package var formerLeader: NodeID?
+    /// The random ID by which the leader identifies this process.
+    package var boot: UInt64
+}
+
+package enum MembershipChange: Equatable, Sendable {
+    case addLearner(NodeID)
+    /// Adds a node that starts as a non-voter and is promoted automatically once it has caught up.
+    case addVoter(NodeID)
+    /// Promotes a learner that has caught up to a voter.
+    case promote(NodeID)
+    case remove(NodeID)
+}
+
+package enum MembershipChangeError: Error, Equatable, Sendable, CustomStringConvertible {
+    case notLeader(leader: NodeID?)
+    /// Another change is in progress, or no entry of this term has been committed yet. Retry soon.
+    case changeUnderWay
+    case alreadyMember
+    case notMember
+    case tooManyMembers
+    /// The learner's log is still too far behind. Retry soon.
+    case notCaughtUp
+    case lastVoter
+
+    package var description: String {
+        switch self {
+        case .notLeader: "this node is not the leader"
+        case .changeUnderWay: "another membership change is in progress"
+        case .alreadyMember: "it is already a member"
+        case .notMember: "it is not a member"
+        case .tooManyMembers: "the cluster has reached its maximum number of members"
+        case .notCaughtUp: "its log has not caught up yet"
+        case .lastVoter: "it is the last voter"
+        }
+    }
+}
+
+package enum LeadershipTransferError: Error, Equatable, Sendable, CustomStringConvertible {
+    case notLeader(leader: NodeID?)
+    case alreadyUnderWay
+    /// There is no other voter, or the requested target is not a voter.
+    case noTarget
+
+    package var description: String {
+        switch self {
+        case .notLeader: "this node is not the leader"
+        case .alreadyUnderWay: "a handover is already in progress"
+        case .noTarget: "there is no voter to hand over to"
+        }
+    }
+}
+
+extension Raft {
+    /// Returns the log entry at `index`, or nil if it is beyond the log or has been compacted.
+    package func entry(at index: LogIndex) -> LogEntry? { log.entry(at: index) }
+
+    package var status: RaftCoreStatus {
+        let peers = leadership?.peers.filter { $0.departure == nil || $0.lending.isActive }.map { peer in
+            var receivesSnapshot = false
+            if case .snapshot = peer.mode { receivesSnapshot = true }
+            return PeerStatus(
+                id: peer.id, matched: peer.matched, lastContact: peer.lastContact, receivesSnapshot: receivesSnapshot,
+                isWilling: peer.lending.statement?.isWilling == true, returned: peer.lending.statement?.returned ?? [],
+                claims: peer.lending.claims, granted: peer.lending.inUse.map(\.right),
+                pauses: peer.lending.statement?.pauses == true,
+                hasLongGrant: peer.lending.isLong(at: peer.acknowledged.round), longGrantsEnd: peer.lending.longUntil)
+        }
+        return RaftCoreStatus(
+            id: id, role: role, term: term, leader: leader, commit: commit, applied: applied, last: log.last,
+            durable: writes.durable, snapshot: snapshotIndex, recordedCommit: recordedCommit, isReplaying: isReplaying,
+            membership: membership,
+            committedMembership: log.membership(at: commit), lease: lease,
+            pauseEnd: longLeaseEnd,
+            hasQuorum: leadership != nil ? hearsQuorum : leader != nil, peers: peers ?? [], borrowed: borrowed,
+            lending: lendingStatus, nextLeader: closestVoter)
+    }
+
+    private var lendingStatus: LendingStatus {
+        LendingStatus(
+            knowsState: leadership.map { applied >= $0.firstOfTerm.previous } ?? false,
+            hasReplayed: applied >= recoveredThrough,
+            inheritedUntil: leadership.map { $0.inheritedFrom + timing.leaseGuard } ?? .distantFuture,
+            longInheritedUntil: leadership.map { $0.inheritedFrom + timing.pauseGuard } ?? .distantFuture,
+            isContinued: leadership?.isContinued ?? false, grantGuard: timing.leaseGuard,
+            formerLeader: leadership?.formerLeader, boot: boot)
+    }
+}

@@ -1,0 +1,126 @@
+import Posix
+
+/// The leader's view of one other member's log, like `Progress` in etcd/raft.
+struct ReplicationProgress: Hashable, Sendable {
+    enum Mode: Hashable, Sendable {
+        /// The match index is unknown. The leader sends one append at a time, and the next one after the reply or at
+        /// `resendAt`.
+        case probe
+        /// The match index is known. Appends are pipelined up to the flow-control window.
+        case replicate
+        /// The entries that the member needs have been compacted, so it is being sent a snapshot.
+        case snapshot(OutgoingSnapshot)
+    }
+
+    struct InFlight: Hashable, Sendable {
+        var through: LogIndex
+        var weight: Int
+    }
+
+    /// Tracks a removed member. It still receives the log up to its removal entry, and commit indexes for a limited
+    /// time.
+    struct PendingRemoval: Hashable, Sendable {
+        var through: LogIndex
+        var at: Instant
+    }
+
+    let id: NodeID
+    /// The highest index at which the member's log is durable and matches the leader's.
+    private(set) var matched = LogIndex.zero
+    /// The index of the next entry to send.
+    private(set) var next: LogIndex
+    var mode = Mode.probe
+    private var inFlight: [InFlight] = []
+    private var inFlightWeight = 0
+    /// The time at which unacknowledged messages are considered lost.
+    var resendAt = Instant.zero
+    /// The newest heartbeat round that the member has acknowledged.
+    private(set) var acknowledged = HeartbeatStamp.never
+    var lastContact = Instant.zero
+    var lending = PeerLoans()
+    /// The state of the peer's removal from the cluster, or nil if it is a current member.
+    var departure: PendingRemoval?
+    var sentCommit = LogIndex.zero
+    /// The index whose commit a proposal or read on the member is waiting for.
+    var awaitedCommit = LogIndex.zero
+
+    init(id: NodeID, next: LogIndex) {
+        self.id = id
+        self.next = next
+    }
+
+    func hasRoom(within limits: RaftLimits) -> Bool {
+        inFlight.count < limits.messagesInFlight && inFlightWeight < limits.bytesInFlight
+    }
+
+    mutating func acknowledge(_ stamp: HeartbeatStamp) { acknowledged = max(acknowledged, stamp) }
+
+    /// Records that `entries`, which start at `next`, have just been sent.
+    mutating func sent(_ entries: [LogEntry], resendAt: Instant) {
+        switch mode {
+        case .probe:
+            self.resendAt = resendAt
+        case .replicate:
+            guard let last = entries.last else { return }
+            if inFlight.isEmpty { self.resendAt = resendAt }
+            let weight = entries.reduce(0) { $0 + $1.weight }
+            inFlight.append(InFlight(through: last.index, weight: weight))
+            inFlightWeight += weight
+            next = last.index.next
+        case .snapshot:
+            break
+        }
+    }
+
+    /// Records that the member's log matches up to `index`. Returns true if the match index advanced.
+    mutating func match(through index: LogIndex, resendAt: Instant) -> Bool {
+        while let first = inFlight.first, first.through <= index {
+            inFlight.removeFirst()
+            inFlightWeight -= first.weight
+        }
+        guard index > matched else { return false }
+        matched = index
+        next = max(next, index.next)
+        self.resendAt = resendAt
+        return true
+    }
+
+    /// Switches to replicate mode if an accepted append shows that the probe or snapshot has succeeded.
+    mutating func accepted() {
+        switch mode {
+        case .probe: if matched >= next.previous { mode = .replicate }
+        case .replicate: break
+        case .snapshot(let sending): if matched >= sending.snapshot.index { mode = .replicate }
+        }
+    }
+
+    /// Discards the record of in-flight messages and starts probing at `next` immediately.
+    mutating func probe(from next: LogIndex) {
+        self.next = max(next, matched.next)
+        mode = .probe
+        resendAt = .zero
+        forgetInFlight()
+    }
+
+    mutating func send(_ snapshot: RaftSnapshot) {
+        mode = .snapshot(OutgoingSnapshot(snapshot: snapshot))
+        resendAt = .zero
+        forgetInFlight()
+    }
+
+    /// Starts probing if the member reports a lower match index than before, which means that it has restarted. Only an
+    /// append tells it where the logs match, and therefore what is committed, so an empty one is sent if none is in
+    /// flight.
+    mutating func heard(matched index: LogIndex) {
+        guard index < matched, case .replicate = mode, inFlight.isEmpty else { return }
+        probe(from: next)
+    }
+
+    /// Returns whether an in-flight append has not been acknowledged in time.
+    func isOverdue(at now: Instant) -> Bool { !inFlight.isEmpty && now >= resendAt }
+
+    private mutating func forgetInFlight() {
+        inFlight = []
+        inFlightWeight = 0
+    }
+}

@@ -1,0 +1,112 @@
+import Posix
+
+/// Performs the work that the core requests, in the order that `Ready` prescribes.
+extension ConsensusLoop {
+    /// The maximum number of `ready()` calls in one turn. Remaining work waits for the next turn, so that sockets are
+    /// polled in between.
+    private static var roundLimit: Int { 16 }
+
+    func carryOutAll() {
+        for _ in 0..<Self.roundLimit {
+            let ready = raft.ready()
+            hasMore = !ready.isEmpty
+            if !hasMore { break }
+            carryOut(ready)
+        }
+        if !isBeingSuspended, snapshots.begin(at: now) { takeSnapshot() }
+    }
+
+    private func carryOut(_ ready: Ready) {
+        if let term = ready.surrenderedLease { host.surrendered(lease: term) }
+        for envelope in ready.messages { send(envelope) }
+        if let ticket = ready.write {
+            writes.add(ticket.id, bytes: ticket.bytes, at: now)
+            submit(.write(ticket))
+        }
+        apply(ready.committed)
+        if let snapshot = ready.restore, mayApply { restore(snapshot) }
+        raft.recordCommit(through: host.lastDurableChange)
+        for read in ready.servedReads { reads.served(read.id, index: read.index) }
+        for read in ready.failedReads { reads.failed(read.id, read.reason, again: now + options.timing.heartbeat) }
+        for proposal in ready.failedProposals { refused(proposal.id, proposal.reason) }
+    }
+
+    private func send(_ envelope: OutgoingMessage) {
+        if transport.send(envelope.message, to: envelope.to) { return }
+        // Raft resends everything except forwarded proposals, which could be appended twice. This one was never sent,
+        // so it is safe to retry.
+        if case .proposal(let proposal) = envelope.message { refused(proposal.id, .notLeader(leader: envelope.to)) }
+    }
+
+    private func refused(_ proposal: ProposalID, _ reason: ProposalFailure) {
+        proposals.failed(
+            proposal, reason, again: now + options.timing.heartbeat, limit: options.limits.proposalBytes)
+    }
+
+    /// Applies committed entries, and stops permanently at the first one that cannot be decoded.
+    private func apply(_ entries: [LogEntry]) {
+        var last: LogIndex?
+        for entry in entries where mayApply {
+            do throws(UnreadableEntryError) {
+                try apply(entry)
+                last = entry.index
+            } catch {
+                mayApply = false
+                fail(.entry(entry.index, error))
+            }
+        }
+        if let last { raft.applied(through: last, at: now) }
+    }
+
+    private func apply(_ entry: LogEntry) throws(UnreadableEntryError) {
+        switch entry.payload {
+        case .noop, .membership:
+            snapshots.applied(commandBytes: 0)
+        case .command(let id, let command):
+            let outcome = try host.apply(command, at: entry.position)
+            snapshots.applied(commandBytes: command.count)
+            if host.lastDurableChange == entry.index, entry.index > raft.recordedCommit {
+                proposals.applied(id, outcome, awaitingRecordOf: entry.index)
+            } else {
+                proposals.applied(id, outcome)
+            }
+        }
+    }
+
+    /// Installs a snapshot from the leader. It is decoded before it is stored, so the local state survives if it is
+    /// unreadable.
+    private func restore(_ snapshot: RaftSnapshot) {
+        do throws(SnapshotRestoreError) {
+            guard complaints.hasRoom(for: snapshot) else { throw SnapshotRestoreError("there is not enough disk space for it") }
+            try host.restore(snapshot.state, through: snapshot.index)
+        } catch {
+            complaints.note(refused: snapshot, "\(error)")
+            return raft.refused(snapshot, at: now)
+        }
+        Log.info(
+            "raft: installed a snapshot through index \(snapshot.index) (\(snapshot.state.count) bytes)",
+            [.event("snapshot-installed"), .index(snapshot.index.number), .bytes(snapshot.state.count)])
+        raft.restored(snapshot, at: now)
+        proposals.restored()
+    }
+
+    private func takeSnapshot() {
+        let (encode, limit) = (host.snapshotEncoder(), options.limits.snapshotBytes)
+        let encodeWithinLimit: SnapshotEncoder = { () throws(BinaryDecodingError) in
+            let state = try encode()
+            // No follower would accept a larger snapshot.
+            guard state.count <= limit else { throw .tooLong(what: "state", limit: limit, offset: 0) }
+            return state
+        }
+        submit(.snapshot(raft.snapshot(ofAppliedState: []), state: encodeWithinLimit))
+    }
+
+    /// Queues a job for the disk thread. After a failure nothing more is written, so replies that depend on a write are
+    /// never sent.
+    func submit(_ job: DiskThread<FileSystem>.Job) {
+        guard !hasFailed else { return }
+        if !disk.submit(job) {
+            fail(.storage(.behind))
+        }
+    }
+}

@@ -1,0 +1,82 @@
+import Glibc
+import Posix
+import TLS
+
+/// The resources that a `RaftNode` acquires when it is created and hands to its consensus thread when it starts.
+struct RaftNodeResources: ~Copyable, Sendable {
+    let options: RaftNodeOptions
+    /// The node's TLS certificate. It is loaded up front so that errors are reported early. Only the consensus thread
+    /// uses it.
+    nonisolated(unsafe) let certificate: NodeCertificate?
+    let lock: DirectoryLock
+    let storage: NodeStorage<FileSystem>
+    let recovered: NodeStorage<FileSystem>.Recovered
+    let starts: StartHistory
+    let memory: PeerStartRegistry
+    let listener: FileDescriptor
+    let listenAddress: SocketAddress
+
+    static func open(_ options: RaftNodeOptions) throws(RaftNodeError) -> RaftNodeResources {
+        try translating(RaftNodeError.timing) { () throws(RaftTiming.ValidationError) in try options.timing.validate() }
+        let disk = FileSystem()
+        try translating(RaftNodeError.system) { () throws(SystemError) in
+            try disk.createDirectory(options.dataDirectory)
+            disk.keepSpare(in: options.dataDirectory, makes: false)
+        }
+        let certificate = try translating(RaftNodeError.certificate) { () throws(TLSError) in
+            try options.certificate.map { files throws(TLSError) in
+                try NodeCertificate(
+                    files, name: CertificateNodeName(cluster: options.cluster, node: options.id.number), at: .now())
+            }
+        }
+        let lock = try translating(RaftNodeError.storage) { () throws(StorageError) in
+            guard let passed = options.passed else { return try DirectoryLock(directory: options.dataDirectory) }
+            return try DirectoryLock(inheriting: passed.lock, directory: options.dataDirectory)
+        }
+        let owner = NodeStorage<FileSystem>.Owner(
+            cluster: options.cluster, node: options.id, newIncarnation: UInt64.random(in: 1...UInt64.max),
+            created: WallTime.now().description)
+        var recovered = NodeStorage<FileSystem>.Recovered()
+        let storage = try translating(RaftNodeError.storage) { () throws(StorageError) in
+            try NodeStorage.open(options.dataDirectory, disk: disk, owner: owner, into: &recovered)
+        }
+        if let end = recovered.tornAt {
+            Log.warning(
+                "raft: \(options.dataDirectory): discarded a torn write at byte \(end) of the newest log segment; "
+                    + "it had never been acknowledged")
+        }
+        let (starts, memory) = try translating(RaftNodeError.storage) { () throws(StorageError) in
+            (
+                try StartHistory.begin(
+                    .random(in: 1...UInt64.max), isUpgrade: options.passed != nil, in: options.dataDirectory, disk),
+                try PeerStartRegistry.load(from: options.dataDirectory, disk)
+            )
+        }
+        let listener = try translating(RaftNodeError.system) { () throws(SystemError) in
+            if let passed = options.passed { return FileDescriptor(owning: passed.listener) }
+            return try listen(on: options.listen)
+        }
+        guard let address = Socket.localAddress(of: listener.raw) else { throw .system(SystemError("getsockname")) }
+        return RaftNodeResources(
+            options: options, certificate: certificate, lock: lock, storage: storage, recovered: recovered,
+            starts: starts, memory: memory, listener: listener, listenAddress: address)
+    }
+
+    /// Listens on `address`. The IPv4 wildcard is widened to both address families, because a peer's host name may
+    /// resolve to either.
+    private static func listen(on address: SocketAddress) throws(SystemError) -> FileDescriptor {
+        guard address.ip == IPAddress(v4: 0) else { return try Socket.listen(on: address) }
+        do throws(SystemError) {
+            return try Socket.listen(on: SocketAddress(ip: IPAddress(high: 0, low: 0), port: address.port))
+        } catch {
+            // Fall back to the configured address, so that an error such as a port in use mentions that address.
+            return try Socket.listen(on: address)
+        }
+    }
+
+    private static func translating<Value: ~Copyable, Failure: Error>(
+        _ translation: (Failure) -> RaftNodeError, _ body: () throws(Failure) -> Value
+    ) throws(RaftNodeError) -> Value {
+        do throws(Failure) { return try body() } catch { throw translation(error) }
+    }
+}

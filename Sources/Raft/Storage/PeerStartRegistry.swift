@@ -1,0 +1,81 @@
+import Posix
+
+/// The file `peer-starts`, which records the latest known start and committed index of each peer. It is used to detect
+/// a peer whose data directory was rolled back to an older copy.
+package struct PeerStartRegistry: Equatable, Sendable {
+    package struct Record: Equatable, Sendable {
+        /// The incarnation of the peer's data directory.
+        package var incarnation: UInt64
+        package var start: StartHistory.Start
+        /// An index that is committed and durable on the peer, so its log can never legitimately end before it.
+        package var held: LogIndex
+    }
+
+    package private(set) var nodes: [NodeID: Record] = [:]
+
+    static let fileName = "peer-starts"
+    private static let title = "gwnode peer starts 1"
+
+    package init() {}
+
+    package enum CheckResult: Equatable, Sendable {
+        case known
+        /// The peer's start was new and has been recorded, so the registry must be saved.
+        case news
+        case setBack
+    }
+
+    package mutating func meet(_ node: NodeID, incarnation: UInt64, _ claim: StartHistoryMessage) -> CheckResult {
+        guard let newest = claim.history.newest else { return .known }
+        guard let entry = nodes[node], entry.incarnation == incarnation else {
+            nodes[node] = Record(incarnation: incarnation, start: newest, held: .zero)
+            return .news
+        }
+        guard claim.history.has(entry.start), claim.last >= entry.held else { return .setBack }
+        guard entry.start != newest else { return .known }
+        nodes[node]!.start = newest
+        return .news
+    }
+
+    /// Records that `node` durably stores the committed log up to `index`. Returns true if the registry changed.
+    package mutating func note(_ node: NodeID, holds index: LogIndex) -> Bool {
+        guard let entry = nodes[node], entry.held < index else { return false }
+        nodes[node]!.held = index
+        return true
+    }
+
+    func encoded() -> [UInt8] {
+        let lines = nodes.sorted { $0.key < $1.key }.map { node, entry in
+            let fields = [entry.incarnation, entry.start.number, entry.start.mark, entry.held.number]
+            return ChecksummedTextFile.Line(
+                key: String(node.number), value: fields.map { String($0, radix: 16) }.joined(separator: " "))
+        }
+        return ChecksummedTextFile(title: Self.title, lines: lines).encoded()
+    }
+
+    static func decode(_ bytes: [UInt8]) throws(BinaryDecodingError) -> PeerStartRegistry {
+        var memory = PeerStartRegistry()
+        for line in try ChecksummedTextFile.decode(bytes, title: title).lines {
+            let fields = line.value.split(separator: " ").compactMap { UInt64($0, radix: 16) }
+            guard let node = UInt64(line.key), node > 0, fields.count == 4 else {
+                throw .unexpected(at: 0, expected: "a node number and four numbers in hexadecimal digits")
+            }
+            memory.nodes[NodeID(node)] = Record(
+                incarnation: fields[0], start: .init(number: fields[1], mark: fields[2]), held: LogIndex(fields[3]))
+        }
+        return memory
+    }
+
+    /// Loads the registry, or returns an empty one if the file does not exist yet.
+    package static func load<D: Disk>(from directory: String, _ disk: D) throws(StorageError) -> PeerStartRegistry {
+        let bytes: [UInt8]
+        do throws(SystemError) {
+            guard try disk.names(in: directory).contains(fileName) else { return PeerStartRegistry() }
+            bytes = try disk.contents(of: "\(directory)/\(fileName)")
+        } catch { throw .system(error) }
+        do throws(BinaryDecodingError) { return try decode(bytes) } catch {
+            throw .damaged(
+                file: "\(directory)/\(fileName)", offset: error.offset, problem: error.problem)
+        }
+    }
+}

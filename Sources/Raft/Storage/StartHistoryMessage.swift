@@ -1,0 +1,45 @@
+import Posix
+
+/// The first message on every connection that a node dials. It carries the node's start history and last log index, so
+/// that the peer can detect a rolled-back data directory. It is sent as a peer message, which older versions ignore.
+package struct StartHistoryMessage: Equatable, Sendable {
+    package var history: StartHistory
+    /// The index of the last entry in the sender's log.
+    package var last: LogIndex
+
+    /// The first byte of the message, which no other peer message uses.
+    private static let kind: UInt8 = 0xC5
+    private static let version: UInt8 = 1
+
+    package init(history: StartHistory, last: LogIndex) {
+        self.history = history
+        self.last = last
+    }
+
+    package func encoded() -> [UInt8] {
+        var writer = BinaryWriter()
+        writer.write(Self.kind)
+        writer.write(Self.version)
+        writer.write(last)
+        writer.write(history.count)
+        writer.write(UInt32(history.marks.count))
+        for mark in history.marks { writer.write(mark) }
+        return writer.bytes
+    }
+
+    /// Decodes the message. Returns nil if `bytes` is another kind of peer message.
+    package init?(_ note: [UInt8]) throws(BinaryDecodingError) {
+        guard note.first == Self.kind, note.dropFirst().first == Self.version else { return nil }
+        var reader = BinaryReader(note, in: 2..<note.count)
+        last = try reader.readLogIndex()
+        let count = try reader.read(UInt64.self)
+        let kept = Int(try reader.read(UInt32.self))
+        guard kept <= StartHistory.limit, UInt64(kept) <= count else {
+            throw .unexpected(at: reader.offset - 4, expected: "at most \(StartHistory.limit) marks")
+        }
+        var marks: [UInt64] = []
+        for _ in 0..<kept { marks.append(try reader.read(UInt64.self)) }
+        // Ignore trailing bytes, because a later version may add fields.
+        history = StartHistory(marks: marks, count: count)
+    }
+}

@@ -1,0 +1,77 @@
+import Posix
+
+/// The reconnect state machine of one outbound lane to a peer. It performs no I/O.
+package struct LaneDialer {
+    package enum State: Equatable {
+        case waiting(until: Instant)
+        case resolving
+        /// The connect or the handshake is in progress.
+        case dialing(token: UInt64)
+        case open(token: UInt64)
+    }
+
+    /// The first retry delay. It is short because a dying process closes its connections just before its listener, and
+    /// only the closed listener proves that it is dead.
+    static let shortestPause = Nanoseconds.milliseconds(1)
+    static let longestPause = Nanoseconds.milliseconds(200)
+    /// The retry delay after a connection was refused during the handshake.
+    static let pauseAfterRefusal = Nanoseconds.seconds(1)
+
+    package private(set) var state = State.waiting(until: .zero)
+    private var pause = shortestPause
+    /// Whether an open connection was lost and not yet replaced. In this state, ECONNREFUSED proves that the peer's
+    /// process is dead.
+    private var isProbing = false
+
+    package init() {}
+
+    package mutating func resolve() { state = .resolving }
+
+    package mutating func dial(token: UInt64) { state = .dialing(token: token) }
+
+    package mutating func opened(token: UInt64) {
+        state = .open(token: token)
+        pause = Self.shortestPause
+        isProbing = false
+    }
+
+    /// Records a lost connection or a failed attempt. An open connection is redialed immediately, and a failed attempt
+    /// backs off exponentially.
+    package mutating func lost(at now: Instant) {
+        switch state {
+        case .open:
+            isProbing = true
+            state = .waiting(until: now)
+        case .waiting, .resolving, .dialing:
+            state = .waiting(until: now + pause)
+            pause = min(pause * 2, Self.longestPause)
+        }
+    }
+
+    /// Records that a connect failed with ECONNREFUSED. Returns true the first time after an open connection was lost,
+    /// which proves that the peer's process is dead.
+    package mutating func foundNobody(at now: Instant) -> Bool {
+        defer { isProbing = false }
+        lost(at: now)
+        return isProbing
+    }
+
+    /// Records that the connection was refused by either node, and delays the next attempt by `refusalBackoff`.
+    package mutating func refused(at now: Instant) {
+        isProbing = false
+        state = .waiting(until: now + Self.pauseAfterRefusal)
+    }
+
+    /// The time of the next connection attempt, or `distantFuture` while one is in progress or the lane is open.
+    package var nextAttempt: Instant {
+        switch state {
+        case .waiting(let until): until
+        case .resolving, .dialing, .open: .distantFuture
+        }
+    }
+
+    var openToken: UInt64? {
+        guard case .open(let token) = state else { return nil }
+        return token
+    }
+}

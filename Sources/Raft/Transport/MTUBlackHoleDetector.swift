@@ -1,0 +1,34 @@
+import Posix
+
+/// Distinguishes a path that drops only large packets from one that was temporarily down. Both make the bulk lane time
+/// out.
+package struct MTUBlackHoleDetector {
+    /// The time without traffic after which a peer counts as silent. It exceeds the intervals of heartbeats and
+    /// reports, but is shorter than an outage that breaks a connection.
+    private static let silence = Nanoseconds.seconds(1)
+    private static let memory = Nanoseconds.seconds(30)
+
+    package private(set) var lastHeard: Instant?
+    /// The start of the current period in which the peer has been heard continuously.
+    private var heardSince = Instant.zero
+    private var lostAt: Instant?
+
+    package init() {}
+
+    package mutating func heard(at now: Instant) {
+        if isSilent(at: now) { heardSince = now }
+        lastHeard = now
+    }
+
+    /// Records that the bulk lane timed out because sent data was not acknowledged.
+    package mutating func timedOut(at now: Instant) {
+        if !isSilent(at: now), heardSince + PeerTransport.userTimeout <= now { lostAt = now }
+    }
+
+    /// Returns whether large packets were recently lost while small ones kept arriving.
+    package func losesLargePackets(at now: Instant) -> Bool {
+        lostAt.map { heardSince < $0 && now < $0 + Self.memory && !isSilent(at: now) } ?? false
+    }
+
+    private func isSilent(at now: Instant) -> Bool { lastHeard.map { now > $0 + Self.silence } ?? true }
+}

@@ -1,0 +1,171 @@
+import CLinux
+import Glibc
+import Posix
+import TLS
+
+/// One inbound or outbound TCP connection to another node.
+final class PeerConnection {
+    enum Purpose: Equatable {
+        /// An outbound connection. It carries Raft messages to the peer, and only receives the handshake reply or a
+        /// refusal.
+        case dialed(NodeID, RaftMessage.Lane)
+        /// An inbound connection that has not sent its hello yet.
+        case unknown
+        /// An inbound connection that has completed the handshake.
+        case accepted(NodeID, RaftMessage.Lane)
+    }
+
+    enum Phase: Equatable {
+        case connecting
+        case securing
+        case greeting
+        case open
+    }
+
+    let token: UInt64
+    let address: SocketAddress
+    var purpose: Purpose
+    var phase: Phase
+    /// The deadline for completing the handshake, or nil once it is complete.
+    var deadline: Instant?
+    var parser = PeerFrameParser()
+    var output: SendQueue
+    private let session: BufferedTLSConnection?
+    /// The value of `PeerTransport.handshakeStepCount` when this connection was last served while unauthenticated.
+    var lastStep: UInt64 = 0
+    /// Whether the first bytes have been checked for a `HostConnectionPreface`.
+    var isLookedAt = false
+    var isForgotten = false
+    /// Whether the socket is registered with the poller for writability.
+    var awaitsRoom = false
+    private let socket: FileDescriptor
+
+    /// The maximum number of bytes to read from a control lane at a time, so that one peer cannot starve the others.
+    private static let controlReadLimit = 256 << 10
+    private static let bulkReadLimit = 1 << 20
+
+    init(
+        _ socket: consuming FileDescriptor, token: UInt64, address: SocketAddress, purpose: Purpose,
+        phase: Phase, deadline: Instant, queueLimit: Int, session: BufferedTLSConnection? = nil
+    ) {
+        self.socket = socket
+        self.token = token
+        self.address = address
+        self.purpose = purpose
+        self.phase = phase
+        self.deadline = deadline
+        self.session = session
+        output = SendQueue(limit: queueLimit)
+    }
+
+    var descriptor: Int32 { socket.raw }
+
+    var lane: RaftMessage.Lane {
+        switch purpose {
+        case .dialed(_, let lane), .accepted(_, let lane): lane
+        case .unknown: .control
+        }
+    }
+
+    var isDialed: Bool {
+        switch purpose {
+        case .dialed: true
+        case .unknown, .accepted: false
+        }
+    }
+
+    /// Whether the remote end has yet to prove its identity. Its input may be a TLS handshake, which costs far more
+    /// than any message.
+    var isStranger: Bool { purpose == .unknown || phase == .securing }
+
+    func isWith(_ node: NodeID) -> Bool {
+        switch purpose {
+        case .dialed(let peer, _), .accepted(let peer, _): peer == node
+        case .unknown: false
+        }
+    }
+
+    enum ReadResult {
+        case open
+        case closed
+        case failed(SystemError)
+        case insecure(TLSError)
+    }
+
+    var isSecured: Bool { session != nil }
+
+    /// Whether the TLS handshake is complete or TLS is not in use.
+    var mayGreet: Bool { session?.state != .handshake }
+
+    /// Returns whether the peer's certificate was issued for `name`. It is always true without TLS.
+    func isCertified(as name: CertificateNodeName) -> Bool { session.map { $0.peerURIs.contains(name.uri) } ?? true }
+
+    var certifiedFor: String { session?.peerURIs.joined(separator: ", ") ?? "" }
+
+    /// Queues a complete frame. Returns false, and queues nothing, if the frame does not fit.
+    @discardableResult
+    func queue(_ frame: PeerFrameBody) -> Bool {
+        let bytes = frame.encoded()
+        guard let session else {
+            guard output.hasRoom(for: bytes.count) else { return false }
+            output.append(bytes)
+            return true
+        }
+        guard mayGreet, output.hasRoom(for: BufferedTLSConnection.wireBytes(of: bytes.count)) else { return false }
+        do throws(TLSError) { try session.send(bytes) } catch { return false }
+        takeSecured()
+        return true
+    }
+
+    /// Starts the TLS handshake if the connection uses TLS.
+    func secure() throws(TLSError) {
+        try session?.begin()
+        takeSecured()
+    }
+
+    /// Writes as much queued output as the socket accepts without blocking.
+    func flush() throws(SystemError) { try output.flush(into: descriptor) }
+
+    /// Makes a best-effort attempt to send a frame that explains why the connection is about to be closed.
+    func sayLast(_ frame: PeerFrameBody) {
+        if mayGreet { queue(frame) }
+        try? flush()
+    }
+
+    /// Sends a final frame unencrypted, for a peer that does not speak TLS.
+    func sayLastInPlain(_ frame: PeerFrameBody) {
+        output = SendQueue(limit: frame.encoded().count)
+        output.append(frame.encoded())
+        try? flush()
+    }
+
+    private func takeSecured() { session?.takeOutput { output.append($0) } }
+
+    /// Reads the available bytes into the parser, up to the lane's read limit. `scratch` is a temporary buffer.
+    func read(using scratch: UnsafeMutableRawBufferPointer) -> ReadResult {
+        var rest = lane == .bulk ? Self.bulkReadLimit : Self.controlReadLimit
+        while rest > 0 {
+            let count = retryingOnInterrupt { recv(descriptor, scratch.baseAddress!, scratch.count, 0) }
+            if count == 0 { return .closed }
+            if count < 0 { return errno == EAGAIN ? .open : .failed(SystemError("receive")) }
+            let bytes = UnsafeRawBufferPointer(rebasing: scratch[..<count])
+            do throws(TLSError) { try takeIn(bytes) } catch { return .insecure(error) }
+            if session?.state == .closed { return .closed }
+            rest -= count
+            if count < scratch.count { return .open }
+        }
+        return .open
+    }
+
+    private func takeIn(_ bytes: UnsafeRawBufferPointer) throws(TLSError) {
+        guard let session else { return parser.append(bytes) }
+        // Queue the TLS output even if receiving throws, because an alert tells the peer what went wrong.
+        defer { takeSecured() }
+        try session.receive(bytes) { parser.append($0) }
+    }
+
+    /// Makes the kernel abort the connection if sent data stays unacknowledged for `timeout` (TCP_USER_TIMEOUT).
+    func setUserTimeout(_ limit: Nanoseconds) {
+        try? Socket.set(descriptor, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(limit.count / 1_000_000))
+    }
+}

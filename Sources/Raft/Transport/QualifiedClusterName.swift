@@ -1,0 +1,47 @@
+/// The cluster name and incarnation that a node sends in the handshake. The form is `web` for the original cluster,
+/// `web@5f3a` for a later incarnation, and `web@?` for a node without data, which adopts the incarnation of the first
+/// peer that connects to it. Cluster names never contain `@`.
+package struct QualifiedClusterName: Sendable, CustomStringConvertible {
+    package enum IncarnationState: Equatable, Sendable {
+        case founding
+        case later(ClusterIncarnation)
+        /// The node is joining and has not voted or stored anything, so it has no incarnation yet.
+        case unknown
+    }
+
+    package var name: String
+    package var life: IncarnationState
+
+    package init(name: String, life: IncarnationState) {
+        self.name = name
+        self.life = life
+    }
+
+    /// Parses the handshake form. If the part after `@` is not a valid incarnation, the whole text is treated as the
+    /// name.
+    package init(_ text: String) {
+        let parts = text.split(separator: "@", maxSplits: 1, omittingEmptySubsequences: false)
+        self.init(name: String(parts[0]), life: .founding)
+        guard parts.count == 2 else { return }
+        if parts[1] == "?" {
+            life = .unknown
+        } else if let incarnation = ClusterIncarnation(parts[1]) {
+            life = .later(incarnation)
+        } else {
+            name = text
+        }
+    }
+
+    package var description: String {
+        switch life {
+        case .founding: name
+        case .later(let incarnation): "\(name)@\(incarnation)"
+        case .unknown: "\(name)@?"
+        }
+    }
+
+    /// Returns whether a node of this cluster and incarnation may communicate with a node of `other`.
+    package func goes(with other: QualifiedClusterName) -> Bool {
+        name == other.name && (life == other.life || life == .unknown || other.life == .unknown)
+    }
+}

@@ -1,0 +1,96 @@
+import COpenSSL
+
+/// An immutable OpenSSL context for outbound TLS connections, with its trusted CAs and client certificate.
+package final class TLSClientContext: @unchecked Sendable {
+    private let raw: OpaquePointer
+    private let name: String?
+    /// The expiry times of the configured CA file and of the client certificate.
+    package let ends: [CertificateExpiry]
+    private let secret: InstalledPreSharedKey?
+
+    package init(_ settings: TLSClientSettings) throws(TLSError) {
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
+        do throws(TLSError) { ends = try Self.prepare(raw, settings) } catch {
+            SSL_CTX_free(raw)
+            throw error
+        }
+        self.raw = raw
+        name = settings.serverName
+        secret = nil
+    }
+
+    /// Creates a client context that accepts only servers that know the pre-shared key.
+    package init(_ secret: PreSharedKey) throws(TLSError) {
+        guard let raw = SSL_CTX_new(TLS_client_method()) else { throw .noted("cannot set up TLS") }
+        gw_prepare_client(raw)
+        // No CA is trusted, so a server that presents a certificate instead of the pre-shared key fails verification.
+        SSL_CTX_set_verify(raw, SSL_VERIFY_PEER, nil)
+        do throws(TLSError) { self.secret = try InstalledPreSharedKey(secret, in: raw) } catch {
+            SSL_CTX_free(raw)
+            throw error
+        }
+        self.raw = raw
+        name = nil
+        ends = []
+    }
+
+    /// Shares the OpenSSL context of `client`, but uses `name` for SNI and host name verification.
+    package init(_ client: TLSClientContext, naming name: String) {
+        SSL_CTX_up_ref(client.raw)
+        raw = client.raw
+        ends = client.ends
+        self.name = name
+        secret = nil
+    }
+
+    deinit { SSL_CTX_free(raw) }
+
+    private static func prepare(
+        _ raw: OpaquePointer, _ settings: TLSClientSettings
+    ) throws(TLSError) -> [CertificateExpiry] {
+        gw_prepare_client(raw)
+        guard gw_set_minimum_version(raw, settings.minimumVersion.number) == 1 else {
+            throw .noted("cannot use TLS \(settings.minimumVersion.rawValue)")
+        }
+        SSL_CTX_set_verify(raw, settings.isVerified ? SSL_VERIFY_PEER : SSL_VERIFY_NONE, nil)
+        var ends: [CertificateExpiry] = []
+        if let authority = settings.authority {
+            let authorities = try PEMFile.certificates(authority)
+            for one in authorities where gw_believe(raw, one.raw) != 1 {
+                throw .noted("\(authority): cannot use this file")
+            }
+            ends.append(CertificateExpiry(file: authority, ofLast: authorities))
+        } else if settings.isVerified, SSL_CTX_set_default_verify_paths(raw) != 1 {
+            throw .noted("cannot read the system's CA certificates")
+        }
+        guard let pair = settings.certificate else { return ends }
+        let credentials = try CertifiedKey(pair)
+        do throws(TLSError) { try credentials.install(in: raw) } catch {
+            throw TLSError("\(pair.certificate), \(pair.key): \(error)")
+        }
+        return ends + [CertificateExpiry(file: pair.certificate, seconds: credentials.chain[0].expirySeconds)]
+    }
+
+    /// Creates an `SSL` object in client mode. `address` is the server's numeric IP address without a port. Returns nil
+    /// if OpenSSL runs out of memory.
+    func makeConnection(address: String, bio: OpaquePointer) -> OpaquePointer? {
+        guard let ssl = gw_wire_connection(raw, bio) else { return nil }
+        SSL_set_connect_state(ssl)
+        let isNamed =
+            if let name {
+                gw_set_server_name(ssl, name) == 1 && SSL_set1_host(ssl, name) == 1
+            } else {
+                X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), address) == 1
+            }
+        if isNamed { return ssl }
+        SSL_free(ssl)
+        return nil
+    }
+}
+
+/// Client contexts compare by identity, so reloading the same files yields a different context.
+extension TLSClientContext: Hashable {
+    package static func == (one: TLSClientContext, other: TLSClientContext) -> Bool { one === other }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+}

@@ -1,0 +1,118 @@
+import COpenSSL
+
+/// A thin wrapper around the OpenSSL `SSL` object of one connection, which does its I/O through the thread's
+/// `SharedBIO`. It is not reference-counted: the owner must call `free`.
+package struct SSLHandle: BitwiseCopyable {
+    package enum HandshakeResult {
+        case done
+        case waits
+        case failed(InboundTLSFailure)
+    }
+
+    package enum ReadResult {
+        case bytes(Int)
+        case nothing
+        /// The peer has sent close_notify.
+        case end
+        case failed
+    }
+
+    let ssl: OpaquePointer
+
+    init(owning ssl: OpaquePointer) { self.ssl = ssl }
+
+    /// Creates the server side of a connection. Returns nil if OpenSSL runs out of memory.
+    package init?(serving server: TLSServerContext, on wire: SharedBIO) {
+        guard let ssl = gw_wire_connection(server.initial, wire.bio) else { return nil }
+        self.ssl = ssl
+        SSL_set_accept_state(ssl)
+    }
+
+    /// Creates the client side of a connection. `address` is the server's numeric IP address without a port.
+    package init?(
+        dialling address: String, as client: TLSClientContext, on wire: SharedBIO,
+        offering protocols: ApplicationProtocol.Offer = .none
+    ) {
+        guard let ssl = client.makeConnection(address: address, bio: wire.bio) else { return nil }
+        guard protocols.make(on: ssl) else {
+            SSL_free(ssl)
+            return nil
+        }
+        self.ssl = ssl
+    }
+
+    package func free() { gw_free_keeping_session(ssl) }
+
+    /// The reason why the last call failed on a client connection. Read it before any other OpenSSL call on this
+    /// thread.
+    package var serverFault: OutboundTLSFailure { OutboundTLSFailure.noted(of: ssl) }
+
+    /// Describes why `continueHandshake` failed on a server connection. Call it before any other OpenSSL call on this
+    /// thread.
+    package func explain(_ fault: InboundTLSFailure) -> String { fault.explanation(of: ssl) }
+
+    package func shakeHands() -> HandshakeResult {
+        ERR_clear_error()
+        let result = SSL_do_handshake(ssl)
+        if result == 1 { return .done }
+        switch SSL_get_error(ssl, result) {
+        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .waits
+        default: return .failed(InboundTLSFailure.noted(verification: SSL_get_verify_result(ssl)))
+        }
+    }
+
+    @inline(__always)
+    package func read(into target: UnsafeMutableRawBufferPointer) -> ReadResult {
+        ERR_clear_error()
+        var count = 0
+        let result = SSL_read_ex(ssl, target.baseAddress, target.count, &count)
+        if result == 1 { return .bytes(count) }
+        switch SSL_get_error(ssl, result) {
+        case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: return .nothing
+        case SSL_ERROR_ZERO_RETURN: return .end
+        default: return .failed
+        }
+    }
+
+    @inline(__always)
+    package var hasPending: Bool { SSL_pending(ssl) > 0 }
+
+    /// Encrypts the bytes into the BIO. Returns false if the connection is broken.
+    @inline(__always)
+    package func write(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        ERR_clear_error()
+        var count = 0
+        return SSL_write_ex(ssl, bytes.baseAddress, bytes.count, &count) == 1
+    }
+
+    package func sayEnd() {
+        ERR_clear_error()
+        _ = SSL_shutdown(ssl)
+        ERR_clear_error()
+    }
+
+    /// Returns the session for a later connection to the same server, or nil if it cannot be resumed.
+    package func takeSession() -> TLSClientSession? {
+        guard let session = SSL_get1_session(ssl) else { return nil }
+        if SSL_SESSION_is_resumable(session) == 1 { return TLSClientSession(owning: session) }
+        SSL_SESSION_free(session)
+        return nil
+    }
+
+    /// Offers a session for resumption, unless one of its certificates has expired. Call this before the handshake.
+    package func resume(_ session: TLSClientSession) { gw_resume(ssl, session.raw) }
+
+    package var isResumed: Bool { SSL_session_reused(ssl) == 1 }
+
+    /// The protocol that ALPN selected during the handshake, or nil if none was negotiated.
+    package var applicationProtocol: ApplicationProtocol? { .chosen(by: ssl) }
+
+    /// The maximum length of a client certificate's subject. Certificates with a longer one fail verification.
+    package static var subjectBytes: Int { Int(GW_SUBJECT_BYTES) }
+
+    /// Writes the subject of the peer's verified certificate as an ASCII string (RFC 4514) and returns its length,
+    /// which is 0 without such a certificate.
+    package func peerSubject(into buffer: UnsafeMutableRawBufferPointer) -> Int {
+        Int(gw_peer_subject(ssl, buffer.baseAddress?.assumingMemoryBound(to: CChar.self), Int32(buffer.count)))
+    }
+}

@@ -1,0 +1,50 @@
+import COpenSSL
+
+/// A memory BIO that all TLS connections of one thread use in turn, so that an idle connection holds no buffer.
+package final class SharedBIO {
+    private let state: UnsafeMutablePointer<gw_wire>
+    let bio: OpaquePointer
+
+    // The BIO method is never freed; it lives as long as the process.
+    private nonisolated(unsafe) static let method = gw_wire_method()
+
+    /// Creates a BIO that buffers up to `capacity` bytes between calls of `clearOutput`. Writing more breaks the
+    /// connection.
+    package init(capacity: Int) throws(TLSError) {
+        state = .allocate(capacity: 1)
+        let output = UnsafeMutablePointer<UInt8>.allocate(capacity: capacity)
+        state.initialize(
+            to: gw_wire(input: nil, input_count: 0, output: output, output_count: 0, output_capacity: capacity))
+        guard let method = Self.method, let bio = gw_wire_bio(method, state) else {
+            output.deallocate()
+            state.deallocate()
+            throw .noted("cannot set up TLS")
+        }
+        self.bio = bio
+    }
+
+    deinit {
+        BIO_free(bio)
+        state.pointee.output.deallocate()
+        state.deallocate()
+    }
+
+    /// Sets the ciphertext that the next connection reads. The bytes are not copied and must stay valid until they are
+    /// consumed.
+    @inline(__always)
+    package func offer(_ bytes: UnsafeRawBufferPointer) {
+        state.pointee.input = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        state.pointee.input_count = bytes.count
+    }
+
+    @inline(__always)
+    package var isRead: Bool { state.pointee.input_count == 0 }
+
+    @inline(__always)
+    package var output: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: state.pointee.output, count: state.pointee.output_count)
+    }
+
+    @inline(__always)
+    package func clear() { state.pointee.output_count = 0 }
+}

@@ -1,0 +1,31 @@
+import COpenSSL
+
+/// A random TLS pre-shared key with which both endpoints authenticate instead of with certificates.
+package struct PreSharedKey: Equatable, Sendable {
+    package static let byteCount = Int(GW_SECRET_BYTES)
+
+    package let bytes: [UInt8]
+
+    package init?(bytes: [UInt8]) {
+        guard bytes.count == Self.byteCount else { return nil }
+        self.bytes = bytes
+    }
+
+    package static func random() -> PreSharedKey {
+        var source = SystemRandomNumberGenerator()
+        return PreSharedKey(bytes: (0..<byteCount).map { _ in UInt8.random(in: 0...255, using: &source) })!
+    }
+}
+
+/// The copy of a pre-shared key that an `SSL_CTX` points to. It must outlive the context.
+struct InstalledPreSharedKey: ~Copyable {
+    private let memory: UnsafeMutableRawPointer
+
+    init(_ secret: PreSharedKey, in context: OpaquePointer) throws(TLSError) {
+        memory = .allocate(byteCount: PreSharedKey.byteCount, alignment: 1)
+        UnsafeMutableRawBufferPointer(start: memory, count: PreSharedKey.byteCount).copyBytes(from: secret.bytes)
+        guard gw_share_secret(context, memory) == 1 else { throw .noted("cannot use a shared secret") }
+    }
+
+    deinit { memory.deallocate() }
+}

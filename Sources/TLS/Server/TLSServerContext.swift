@@ -1,0 +1,204 @@
+import COpenSSL
+import Posix
+
+/// The OpenSSL contexts of one TLS listener. Immutable: renewing a certificate creates a new instance, and open
+/// connections keep the one that they started with.
+package final class TLSServerContext: @unchecked Sendable {
+    /// One `SSL_CTX` per certificate, or a single one that rejects all handshakes if there is no certificate. The ACME
+    /// challenge context, if any, comes last.
+    private let contexts: [OpaquePointer]
+    private let challenge: OpaquePointer?
+    private let names: SNICertificateMap
+    private let refusesUnknown: Bool
+    package let speaksHTTP2: Bool
+    /// Retained here because OpenSSL's ticket callbacks use the keys for as long as the contexts live.
+    private let tickets: SessionTicketKeyRing
+    private let secret: InstalledPreSharedKey?
+
+    /// The `SSL_CTX` that a connection starts with, before SNI selects another.
+    var initial: OpaquePointer { contexts[0] }
+
+    /// Creates the TLS contexts of a listener.
+    ///
+    /// - Parameters:
+    ///   - certificates: The first is the default for unknown names. If empty, all handshakes fail.
+    ///   - clientCAs: The CAs for client certificates, or nil if the settings request none.
+    ///   - name: The listener's name.
+    ///   - challenge: The certificate to present to an ACME server that validates a challenge.
+    package init(
+        _ settings: TLSServerSettings, _ certificates: [ServerCertificate], clients: ClientCABundle?, name: String,
+        tickets: SessionTicketKeyRing, challenge: ACMEChallengeCertificate? = nil
+    ) throws(TLSError) {
+        var contexts: [OpaquePointer] = []
+        var names = SNICertificateMap()
+        let identity = Self.identity(settings, clients, name: name)
+        do throws(TLSError) {
+            for (index, certificate) in certificates.enumerated() {
+                let context = try Self.context(settings)
+                contexts.append(context)
+                try certificate.credentials.install(in: context)
+                gw_verify_clients(context, settings.clientCertificates?.mode.verification ?? SSL_VERIFY_NONE)
+                try clients?.install(in: context)
+                names.add(certificate.names, index: index)
+                SSL_CTX_set_session_id_context(context, identity, UInt32(identity.count))
+            }
+            if certificates.isEmpty { contexts.append(try Self.context(settings)) }
+            if let challenge {
+                let context = try Self.context(settings)
+                contexts.append(context)
+                try challenge.credentials.install(in: context)
+            }
+        } catch {
+            for context in contexts { SSL_CTX_free(context) }
+            throw error
+        }
+        self.contexts = contexts
+        self.challenge = challenge == nil ? nil : contexts.last
+        self.names = names
+        self.tickets = tickets
+        secret = nil
+        refusesUnknown = settings.unknownName == .refuse || certificates.isEmpty
+        speaksHTTP2 = settings.speaksHTTP2
+        let own = Unmanaged.passUnretained(self).toOpaque()
+        for context in contexts {
+            gw_on_server_name(context, Self.chooseCertificate, own)
+            SSL_CTX_set_alpn_select_cb(context, Self.chooseProtocol, own)
+            if settings.givesTickets { tickets.attach(to: context) } else { gw_give_no_tickets(context) }
+        }
+        guard let challenged = self.challenge else { return }
+        gw_on_server_name(challenged, { _, _, _ in SSL_TLSEXT_ERR_OK }, nil)
+        SSL_CTX_set_alpn_select_cb(challenged, ACMEChallengeCertificate.chooseProtocol, nil)
+        SSL_CTX_set_client_hello_cb(initial, Self.lookForChallenge, own)
+    }
+
+    /// Creates a server context that accepts only clients that know the pre-shared key.
+    package init(_ secret: PreSharedKey) throws(TLSError) {
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+        gw_prepare_server(context)
+        gw_give_no_tickets(context)
+        do throws(TLSError) { self.secret = try InstalledPreSharedKey(secret, in: context) } catch {
+            SSL_CTX_free(context)
+            throw error
+        }
+        contexts = [context]
+        challenge = nil
+        names = SNICertificateMap()
+        tickets = SessionTicketKeyRing()
+        refusesUnknown = false
+        speaksHTTP2 = false
+    }
+
+    deinit { for context in contexts { SSL_CTX_free(context) } }
+
+    /// Returns a digest of all settings that decide whether a client is admitted. All listeners share the ticket keys,
+    /// so OpenSSL compares this value to reject tickets that were issued under other settings.
+    private static func identity(
+        _ settings: TLSServerSettings, _ clients: ClientCABundle?, name: String
+    ) -> [UInt8] {
+        let mode = settings.clientCertificates?.mode.rawValue ?? "none"
+        return SHA256.digest(of: Array("\(name)\n\(mode)\n".utf8) + (clients?.digest ?? []))
+    }
+
+    /// Returns whether a request for `host` may use a connection that was opened with a different SNI name. It may
+    /// unless a handshake for `host` would have been rejected.
+    package func mayServe(_ host: UnsafeRawBufferPointer) -> Bool {
+        !refusesUnknown || names.certificate(for: String(decoding: host, as: UTF8.self)) != nil
+    }
+
+    /// Returns whether the handshake was an ACME validation, which skips client authentication. The negotiated ALPN
+    /// protocol is not a reliable sign, because a client can offer a different one after a HelloRetryRequest.
+    package func showedChallenge(to link: SSLHandle) -> Bool {
+        guard let challenge else { return false }
+        return SSL_get_SSL_CTX(link.ssl) == challenge
+    }
+
+    private static func context(_ settings: TLSServerSettings) throws(TLSError) -> OpaquePointer {
+        guard let context = SSL_CTX_new(TLS_server_method()) else { throw .noted("cannot set up TLS") }
+        gw_prepare_server(context)
+        let isModern = settings.profile == .modern || settings.minimumVersion == .tls13
+        if gw_set_minimum_version(context, isModern ? TLS1_3_VERSION : TLS1_2_VERSION) == 1,
+            SSL_CTX_set_cipher_list(context, intermediateCiphers) == 1,
+            SSL_CTX_set_ciphersuites(context, modernCiphers) == 1, setGroups(of: context)
+        {
+            return context
+        }
+        SSL_CTX_free(context)
+        throw .noted("cannot set the ciphers")
+    }
+
+    /// The ciphers of Mozilla's intermediate profile, except DHE, which needs parameters and costs the server far more
+    /// than the client.
+    private static let intermediateCiphers =
+        "ECDHE-ECDSA-AES128-GCM-SHA256:ECDHE-RSA-AES128-GCM-SHA256:ECDHE-ECDSA-AES256-GCM-SHA384:"
+        + "ECDHE-RSA-AES256-GCM-SHA384:ECDHE-ECDSA-CHACHA20-POLY1305:ECDHE-RSA-CHACHA20-POLY1305"
+    private static let modernCiphers = "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
+    private static let classicalGroups = "X25519:P-256:P-384"
+
+    /// Prefers post-quantum key exchange, even if the client has to send a second key share for it. Support is detected
+    /// at run time, because the loaded OpenSSL may differ from the build's: versions before 3.5 reject the post-quantum
+    /// group list.
+    private static func setGroups(of context: OpaquePointer) -> Bool {
+        if gw_set_groups(context, "X25519MLKEM768/" + classicalGroups) == 1 { return true }
+        ERR_clear_error()
+        return gw_set_groups(context, classicalGroups) == 1
+    }
+
+    /// Switches to the ACME challenge context if the client requests it. OpenSSL runs this before all other handshake
+    /// callbacks.
+    private static let lookForChallenge: SSL_client_hello_cb_fn = { ssl, _, argument in
+        guard let ssl, let argument, ACMEChallengeCertificate.isWanted(by: ssl) else { return SSL_CLIENT_HELLO_SUCCESS }
+        SSL_set_SSL_CTX(ssl, Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue().challenge)
+        SSL_set_verify(ssl, SSL_VERIFY_NONE, nil)
+        return SSL_CLIENT_HELLO_SUCCESS
+    }
+
+    private static let chooseCertificate: gw_name_callback = { ssl, alert, argument in
+        guard let ssl, let argument else { return SSL_TLSEXT_ERR_NOACK }
+        let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
+        let name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name)
+        if let name, let index = server.names.certificate(for: String(cString: name)) {
+            if index > 0 { SSL_set_SSL_CTX(ssl, server.contexts[index]) }
+            return SSL_TLSEXT_ERR_OK
+        }
+        guard server.refusesUnknown else { return SSL_TLSEXT_ERR_NOACK }
+        alert?.pointee = SSL_AD_UNRECOGNIZED_NAME
+        return SSL_TLSEXT_ERR_ALERT_FATAL
+    }
+
+    /// The ALPN callback. It selects HTTP/2 if both sides support it, otherwise HTTP/1.1, and rejects a client that
+    /// offers only other protocols (RFC 7301, section 3.2).
+    private static let chooseProtocol: SSL_CTX_alpn_select_cb_func = {
+        _, chosen, chosenCount, offered, count, argument in
+        guard let offered, let chosen, let chosenCount, let argument else { return SSL_TLSEXT_ERR_NOACK }
+        let server = Unmanaged<TLSServerContext>.fromOpaque(argument).takeUnretainedValue()
+        let list = UnsafeBufferPointer(start: offered, count: Int(count))
+        let isChosen = (server.speaksHTTP2 ? ["h2", "http/1.1"] : ["http/1.1"]).contains { (name: StaticString) in
+            guard let place = find(name, in: list) else { return false }
+            chosen.pointee = offered + place
+            chosenCount.pointee = UInt8(name.utf8CodeUnitCount)
+            return true
+        }
+        return isChosen ? SSL_TLSEXT_ERR_OK : SSL_TLSEXT_ERR_ALERT_FATAL
+    }
+
+    /// Returns the offset of `name` in an ALPN list of length-prefixed names.
+    private static func find(_ name: StaticString, in list: UnsafeBufferPointer<UInt8>) -> Int? {
+        let wanted = UnsafeBufferPointer(start: name.utf8Start, count: name.utf8CodeUnitCount)
+        var position = 0
+        while position < list.count {
+            let (start, end) = (position + 1, position + 1 + Int(list[position]))
+            if end <= list.count, list[start..<end].elementsEqual(wanted) { return start }
+            position = end
+        }
+        return nil
+    }
+}
+
+extension TLSServerSettings.ClientCertificates.Mode {
+    fileprivate var verification: Int32 {
+        switch self {
+        case .optional: SSL_VERIFY_PEER
+        case .required: SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
+        }
+    }
+}

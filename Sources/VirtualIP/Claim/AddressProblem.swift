@@ -1,0 +1,40 @@
+import Posix
+import Raft
+
+/// A problem with one virtual address on the node that should hold it.
+package struct AddressProblem: Equatable, Sendable {
+    package enum Kind: UInt8, Hashable, Sendable {
+        /// This machine failed to claim the address.
+        case refused = 1
+        /// Another machine also answers for the address (an address conflict).
+        case heldElsewhere = 2
+        /// Another program removed the address from this machine. It will be claimed again.
+        case takenAway = 3
+    }
+
+    package var address: IPAddress
+    package var kind: Kind
+    /// The cause of the problem or, for an address conflict, the other machine's MAC address.
+    package var detail: String
+
+    package init(_ address: IPAddress, _ kind: Kind, _ detail: String) {
+        self.address = address
+        self.kind = kind
+        self.detail = detail
+    }
+
+    package enum Limit {
+        /// The maximum number of address problems in one report from the guard.
+        package static let count = 12
+        package static let detailBytes = 200
+    }
+
+    static func heldElsewhere(_ address: IPAddress, by hardware: [UInt8]) -> AddressProblem {
+        let digits = hardware.map { String($0, radix: 16, digits: 2) }
+        return AddressProblem(address, .heldElsewhere, digits.joined(separator: ":"))
+    }
+}
+
+extension Sequence<AddressProblem> {
+    package var refused: Set<IPAddress> { Set(lazy.filter { $0.kind == .refused }.map(\.address)) }
+}

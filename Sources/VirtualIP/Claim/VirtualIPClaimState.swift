@@ -1,0 +1,248 @@
+import Posix
+import Raft
+
+/// Decides when this node holds the virtual addresses: exactly while its leader lease is valid.
+///
+/// This is a pure state machine that turns conditions into actions. Its rules are:
+/// - A claim waits for `claimableFrom`, when no previous holder's lease can still be valid.
+/// - Once the addresses are released for any reason other than their removal from the configuration, they are never
+///   claimed again in that term, and the leader is told to resign.
+/// - An address that cannot be held does not affect the others, and is retried periodically.
+/// - Resignations back off while no node can hold the addresses for long; see `ClaimBackoff`.
+/// - An address is announced twice when it is claimed, and again at each of `announcementOffsets`.
+package struct VirtualIPClaimState: Equatable, Sendable {
+    package static let addressLimit = 16
+
+    /// A snapshot of the inputs from which the claim state decides which addresses to hold.
+    package struct Conditions: Sendable {
+        package var now: Instant
+        /// The lease under which addresses may be held, or nil if this node has none.
+        package var lease: Lease?
+        package var wanted: [IPAddress]
+        package var tenure: Tenure
+        package var hasCarrier: Bool
+        package var isShuttingDown: Bool
+
+        package init(
+            now: Instant, lease: Lease?, wanted: [IPAddress], tenure: Tenure = .sole, hasCarrier: Bool = true,
+            isShuttingDown: Bool = false
+        ) {
+            self.now = now
+            self.lease = lease
+            self.wanted = wanted
+            self.tenure = tenure
+            self.hasCarrier = hasCarrier
+            self.isShuttingDown = isShuttingDown
+        }
+    }
+
+    /// The basis on which a node holds its virtual addresses.
+    package enum Tenure: Equatable, Sendable {
+        /// The node is the leader and holds all addresses.
+        case sole
+        /// The node is the leader and holds the addresses that are not lent out.
+        case shared
+        /// The leader lent the addresses to this node. After a release, the leader may lend them again in the same
+        /// term.
+        case borrowed
+    }
+
+    package enum Action: Equatable, Sendable {
+        case claim(IPAddress)
+        case announce(IPAddress)
+        case release(IPAddress, because: Reason)
+        /// This node cannot hold the addresses in this term, so another node should become the leader.
+        case resign(because: Reason)
+    }
+
+    package enum Reason: UInt8, Hashable, Sendable, CustomStringConvertible {
+        case leadershipLost = 1
+        case leaseExpired
+        case carrierLost
+        case claimFailed
+        case addressTakenAway
+        case removedFromConfiguration
+        case shuttingDown
+        case guardLost
+        case movedAway
+
+        package var description: String {
+            switch self {
+            case .leadershipLost: "this node no longer leads"
+            case .leaseExpired: "the lease expired"
+            case .carrierLost: "the interface has no carrier"
+            case .claimFailed: "the claim failed"
+            case .addressTakenAway: "another program removed the address"
+            case .removedFromConfiguration: "it was removed from the configuration"
+            case .shuttingDown: "the node is stopping"
+            case .guardLost: "the guard process does not respond"
+            case .movedAway: "it moves to another node"
+            }
+        }
+    }
+
+    /// The delays after a claim at which the address is announced again.
+    package static let announcementOffsets: [Nanoseconds] = [
+        .milliseconds(20), .milliseconds(100), .milliseconds(1000),
+    ]
+    private struct ReleasedTerm: Equatable, Sendable {
+        var term: Term
+        var reason: Reason
+    }
+
+    package private(set) var held: [IPAddress] = []
+    /// When `turn` must be called again at the latest; earlier calls do no harm.
+    package private(set) var nextDeadline = Instant.distantFuture
+
+    private var heldTerm = Term.zero
+    private var heldUntil = Instant.zero
+    private var tenure = Tenure.sole
+    private var claimedAt = Instant.zero
+    private var announcementsDone = 0
+    private var released: ReleasedTerm?
+    private var resignations = ClaimBackoff()
+    /// The addresses that failed while others stayed held, each with its retry backoff.
+    private var refused: [IPAddress: ClaimBackoff] = [:]
+
+    package init() {}
+
+    package mutating func turn(_ conditions: Conditions) -> [Action] {
+        let all = conditions.wanted
+        if !refused.isEmpty { refused = refused.filter { all.contains($0.key) } }
+        let conditions = withoutRefused(conditions)
+        var actions: [Action] = []
+        if let reason = reasonToGiveUp(conditions) { giveUp(because: reason, at: conditions.now, &actions) }
+        if let lease = conditions.lease {
+            if let reason = reasonAgainstHolding(lease, conditions) {
+                resign(because: reason, at: conditions.now, &actions)
+            } else if lease.isHeld(at: conditions.now) {
+                hold(lease, conditions, &actions)
+            }
+        }
+        nextDeadline = deadline(conditions)
+        return actions
+    }
+
+    /// Accepts a lease extension without a full `turn`. Returns false unless the lease's expiry is the only pending
+    /// deadline.
+    package mutating func extend(_ lease: Lease) -> Bool {
+        guard !held.isEmpty, nextDeadline == heldUntil, lease.term == heldTerm, lease.validUntil > heldUntil else {
+            return false
+        }
+        heldUntil = lease.validUntil
+        nextDeadline = heldUntil
+        return true
+    }
+
+    /// Removes the addresses whose retry backoff has not elapsed from the wanted ones.
+    private func withoutRefused(_ conditions: Conditions) -> Conditions {
+        if refused.isEmpty { return conditions }
+        var conditions = conditions
+        conditions.wanted.removeAll { address in
+            !held.contains(address) && refused[address].map { conditions.now < $0.next } ?? false
+        }
+        return conditions
+    }
+
+    /// Handles the provider's failure to claim or keep `address`. The other addresses stay held. If there are none, the
+    /// node resigns so that another can try.
+    package mutating func refuse(_ address: IPAddress, because reason: Reason, _ conditions: Conditions) -> [Action] {
+        guard held != [address] else {
+            refused = [:]
+            return fail(because: reason, conditions)
+        }
+        held.removeAll { $0 == address }
+        refused[address, default: ClaimBackoff()].record(at: conditions.now)
+        nextDeadline = deadline(conditions)
+        return [.release(address, because: reason)]
+    }
+
+    /// Releases all addresses and resigns. Call this when no address can be held any longer.
+    package mutating func fail(because reason: Reason, _ conditions: Conditions) -> [Action] {
+        var actions: [Action] = []
+        giveUp(because: reason, at: conditions.now, &actions)
+        if conditions.lease != nil { resign(because: reason, at: conditions.now, &actions) }
+        nextDeadline = deadline(conditions)
+        return actions
+    }
+
+    private func reasonToGiveUp(_ conditions: Conditions) -> Reason? {
+        guard !held.isEmpty else { return nil }
+        guard let lease = conditions.lease, isContinued(by: lease, conditions) else {
+            return tenure == .borrowed ? .leaseExpired : .leadershipLost
+        }
+        if conditions.now >= lease.validUntil { return .leaseExpired }
+        return obstacle(conditions)
+    }
+
+    /// Returns whether the held addresses can carry over to `lease` without a gap in which another node could claim
+    /// them.
+    private func isContinued(by lease: Lease, _ conditions: Conditions) -> Bool {
+        if lease.term == heldTerm { return true }
+        switch conditions.tenure {
+        case .sole: return false
+        case .shared, .borrowed: return conditions.now < heldUntil && lease.isHeld(at: conditions.now)
+        }
+    }
+
+    private func reasonAgainstHolding(_ lease: Lease, _ conditions: Conditions) -> Reason? {
+        guard !conditions.wanted.isEmpty else { return nil }
+        if let released, lease.term <= released.term, conditions.tenure != .borrowed { return released.reason }
+        return obstacle(conditions)
+    }
+
+    private func obstacle(_ conditions: Conditions) -> Reason? {
+        if conditions.isShuttingDown { return .shuttingDown }
+        return conditions.hasCarrier ? nil : .carrierLost
+    }
+
+    private mutating func giveUp(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
+        guard !held.isEmpty else { return }
+        // The addresses were held for a while, so resigning is likely to help. Reset the backoff.
+        if now - claimedAt >= ClaimBackoff.shortestPause { resignations = ClaimBackoff() }
+        actions += held.map { .release($0, because: reason) }
+        held = []
+        if tenure != .borrowed { released = ReleasedTerm(term: heldTerm, reason: reason) }
+    }
+
+    private mutating func resign(because reason: Reason, at now: Instant, _ actions: inout [Action]) {
+        guard now >= resignations.next else { return }
+        resignations.record(at: now)
+        actions.append(.resign(because: reason))
+    }
+
+    private mutating func hold(_ lease: Lease, _ conditions: Conditions, _ actions: inout [Action]) {
+        for address in held where !conditions.wanted.contains(address) {
+            let reason: Reason = conditions.tenure == .sole ? .removedFromConfiguration : .movedAway
+            actions.append(.release(address, because: reason))
+        }
+        let added = conditions.wanted.filter { !held.contains($0) }
+        actions += added.flatMap { [.claim($0), .announce($0), .announce($0)] }
+        held = conditions.wanted
+        heldTerm = lease.term
+        heldUntil = lease.validUntil
+        tenure = conditions.tenure
+        if !added.isEmpty {
+            claimedAt = conditions.now
+            announcementsDone = 0
+            return
+        }
+        let due = Self.announcementOffsets.count { claimedAt + $0 <= conditions.now }
+        if due > announcementsDone {
+            announcementsDone = due
+            actions += held.map { .announce($0) }
+        }
+    }
+
+    private func deadline(_ conditions: Conditions) -> Instant {
+        guard let lease = conditions.lease else { return .distantFuture }
+        guard held.isEmpty else {
+            let left = Self.announcementOffsets.dropFirst(announcementsDone)
+            let retry = refused.values.map(\.next).filter { $0 > conditions.now }.min() ?? .distantFuture
+            return min(lease.validUntil, left.first.map { claimedAt + $0 } ?? .distantFuture, retry)
+        }
+        if reasonAgainstHolding(lease, conditions) != nil { return resignations.next }
+        let isAhead = !conditions.wanted.isEmpty && conditions.now < lease.claimableFrom
+        return isAhead ? lease.claimableFrom : .distantFuture
+    }
+}

@@ -1,0 +1,112 @@
+import CLinux
+import Glibc
+import Posix
+
+/// A lock that one process per network namespace can hold, implemented by binding an abstract Unix socket. The kernel
+/// releases it when its last descriptor closes, however the owner exits. Other processes identify the owner by
+/// connecting.
+///
+/// Any user can bind an abstract address, so an owner that may not manage addresses (see `LockOwner`) delays others
+/// only until their timeout. The lock is then bound with a random suffix, and owner lookups check both names.
+struct AbstractSocketLock: ~Copyable {
+    /// The maximum number of pending connections from processes that query the owner. Further queries fail until
+    /// `drainOwnerQueries` runs.
+    private static let questions: Int32 = 4096
+    /// How long a terminated process may take to release the lock.
+    static let patience = Nanoseconds.seconds(2)
+    private static let retryMilliseconds: ClosedRange<Int32> = 3...7
+    /// Separates the lock's name from a random suffix. Interface names cannot contain this character.
+    private static let separator = ":"
+
+    private let descriptor: FileDescriptor
+
+    /// Tries once to acquire the lock. Returns nil if a trusted process holds it, or if an untrusted one does and is
+    /// not to be bypassed.
+    init?(_ name: String, passingOver strangers: Bool = false) {
+        var full = name
+        var taken = Self.socket(boundTo: full)
+        if taken == nil, strangers, Self.owner(of: name) == nil {
+            full = Self.variant(of: name)
+            taken = Self.socket(boundTo: full)
+        }
+        guard let socket = taken.take(), listen(socket.raw, Self.questions) == 0 else { return nil }
+        // If two processes bind different variants of the name at the same time, at least one of them sees the other
+        // here.
+        let others = Self.variants(of: name).filter { $0 != full }
+        if others.contains(where: { Self.owner(ofExactly: $0) != nil }) { return nil }
+        descriptor = socket
+    }
+
+    /// Acquires the lock, waiting for an owner that is about to exit. Returns nil if a trusted process still holds it
+    /// after `timeout`.
+    init?(_ name: String, patience: Nanoseconds) {
+        let deadline = Instant.now() + patience
+        while true {
+            let isLate = Instant.now() > deadline
+            if let taken = AbstractSocketLock(name, passingOver: isLate) {
+                self = taken
+                return
+            }
+            if isLate { return nil }
+            _ = poll(nil, 0, .random(in: Self.retryMilliseconds))
+        }
+    }
+
+    /// Adopts a lock that another process passed on. Calling listen(2) again makes this process the owner that others
+    /// see.
+    init(adopting raw: Int32) {
+        descriptor = FileDescriptor(owning: raw)
+        _ = listen(raw, Self.questions)
+    }
+
+    var raw: Int32 { descriptor.raw }
+
+    /// Accepts and closes the connections of processes that queried the owner, which frees the listen backlog.
+    borrowing func dismissQuestions() {
+        while true {
+            let raw = clinux_accept(descriptor.raw, nil, nil)
+            if raw < 0 { return }
+            close(raw)
+        }
+    }
+
+    /// Returns the trusted process that holds the lock `name`, or nil if the lock is free or its owner is untrusted.
+    static func owner(of name: String) -> LockOwner? {
+        owner(ofExactly: name) ?? variants(of: name).lazy.compactMap { owner(ofExactly: $0) }.first
+    }
+
+    private static func owner(ofExactly name: String) -> LockOwner? {
+        guard let socket = socket(), AbstractUnixAddress(name).with({ connect(socket.raw, $0, $1) }) == 0,
+            let owner = LockOwner(ofPeer: socket.raw), owner.mayKeepAddresses
+        else { return nil }
+        return owner
+    }
+
+    /// Returns `name` with a random suffix, for use when an untrusted process has bound `name`.
+    static func variant(of name: String) -> String {
+        "\(name)\(separator)\(String(UInt64.random(in: 0 ... .max), radix: 16))"
+    }
+
+    /// Returns the suffixed variants of `name` that any process has currently bound, according to /proc/self/net/unix.
+    static func variants(of name: String) -> [String] {
+        guard let table = try? readFile("/proc/self/net/unix", limit: 64 << 20) else { return [] }
+        let prefix = Array("@\(name)\(separator)".utf8)
+        return table.split(separator: UInt8(ascii: "\n")).compactMap { line in
+            guard let path = line.split(separator: UInt8(ascii: " ")).last, path.starts(with: prefix),
+                path.count <= UnixSocket.longestPath
+            else { return nil }
+            return String(decoding: path.dropFirst(), as: UTF8.self)
+        }
+    }
+
+    private static func socket(boundTo name: String) -> FileDescriptor? {
+        guard let socket = socket(), AbstractUnixAddress(name).with({ bind(socket.raw, $0, $1) }) == 0 else { return nil }
+        return socket
+    }
+
+    private static func socket() -> FileDescriptor? {
+        let type = Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
+        let raw = Glibc.socket(AF_UNIX, type, 0)
+        return raw >= 0 ? FileDescriptor(owning: raw) : nil
+    }
+}

@@ -1,0 +1,48 @@
+import CLinux
+import Glibc
+import Posix
+
+/// A handle for signalling the guard process and waiting for its exit.
+enum GuardProcessHandle: Sendable {
+    case child(ChildProcess)
+    /// A guard that the previous process of this node started before an upgrade.
+    case adopted(ProcessHandle)
+
+    func signal(_ number: Int32) {
+        switch self {
+        case .child(let process): process.signal(number)
+        case .adopted(let process): process.signal(number)
+        }
+    }
+
+    /// A new pidfd for the guard process, which the caller must close, or nil if none can be opened.
+    var copiedDescriptor: Int32? {
+        let raw: Int32
+        switch self {
+        case .child(let process): raw = clinux_pidfd_open(process.pid)
+        case .adopted(let process): raw = FileDescriptor.copy(of: process.raw)
+        }
+        return raw >= 0 ? raw : nil
+    }
+
+    /// Waits for the guard to exit and describes its exit status. A guard without a gateway has little left to do, so
+    /// one that outlasts `timeout` is stopped or hung, and is killed.
+    func awaitEnd(_ limit: Nanoseconds) -> String {
+        let deadline = Instant.now() + limit
+        switch self {
+        case .child(let process):
+            while Instant.now() < deadline {
+                if let end = process.poll() { return "\(end)" }
+                _ = poll(nil, 0, 1)
+            }
+            process.signal(SIGKILL)
+            return "\(process.wait())"
+        case .adopted(let process):
+            if !process.hasEnded(by: deadline) {
+                process.signal(SIGKILL)
+                _ = process.hasEnded(by: .distantFuture)
+            }
+            return "an unknown exit status"
+        }
+    }
+}

@@ -1,0 +1,48 @@
+import Glibc
+import Posix
+
+/// Ensures that only one gateway manages addresses on an interface, because two would remove each other's addresses and
+/// close each other's gates. The gateway holds the lock, not its guard: it is passed on in an upgrade and released when
+/// the gateway exits. So a guard on an unlocked interface has no gateway.
+package final class InterfaceLock: Sendable {
+    private let name: AbstractSocketLock
+
+    /// Acquires the lock, waiting up to `timeout` for a gateway that has just exited.
+    package init(of interface: String, patience: Nanoseconds = AbstractSocketLock.patience) throws(VirtualIPError) {
+        guard let name = AbstractSocketLock(Self.name(of: interface), patience: patience) else {
+            throw Self.refusal(of: interface)
+        }
+        self.name = name
+    }
+
+    package init(adopting raw: Int32) { name = AbstractSocketLock(adopting: raw) }
+
+    /// The lock's listening socket, which is readable while owner queries are waiting to be drained.
+    var raw: Int32 { name.raw }
+
+    /// Closes the connections of processes that queried the lock's owner. Call it periodically, or the listen backlog
+    /// fills up.
+    func dismissQuestions() { name.dismissQuestions() }
+
+    /// Returns the PID of the gateway that holds the lock, 0 if that gateway is in another container, or nil if there
+    /// is none.
+    package static func owner(of interface: String) -> pid_t? {
+        AbstractSocketLock.owner(of: name(of: interface))?.pid
+    }
+
+    private static func refusal(of interface: String) -> VirtualIPError {
+        let owner =
+            switch owner(of: interface) {
+            case nil: "another gateway"
+            case 0?: "a gateway in another container"
+            case let pid?: "another gateway, process \(pid)"
+            }
+        return VirtualIPError(
+            "\(owner), already manages the virtual addresses on \(interface)",
+            cure:
+                "run only one gateway per interface: stop one of them, or set virtualAddress.interface to "
+                + "another interface")
+    }
+
+    private static func name(of interface: String) -> String { "gwnode-gateway-\(interface)" }
+}

@@ -1,0 +1,175 @@
+import Posix
+import Raft
+
+/// One invocation of the operator's hook command, as `COMMAND VERB ADDRESS EPOCH`. See docs/hooks.md for the contract.
+package struct HookCall: Equatable, Sendable, CustomStringConvertible {
+    package enum Verb: String, Hashable, Sendable, CaseIterable {
+        case claim
+        case release
+        case status
+    }
+
+    package var verb: Verb
+    package var address: IPAddress
+    /// The Raft term in which this node is or was the leader. Zero when releasing an address that an earlier process
+    /// may have left.
+    package var epoch: Term
+
+    package init(_ verb: Verb, _ address: IPAddress, _ epoch: Term) {
+        self.verb = verb
+        self.address = address
+        self.epoch = epoch
+    }
+
+    package var arguments: [String] { [verb.rawValue, address.description, epoch.number.description] }
+    package var description: String { arguments.joined(separator: " ") }
+}
+
+package enum HookOutcome: Equatable, Sendable, CustomStringConvertible {
+    case exited(status: Int32)
+    /// The command was killed because it timed out or was no longer needed, or by another process.
+    case killed
+    case notStarted
+
+    package var description: String {
+        switch self {
+        case .exited(let status): "exit status \(status)"
+        case .killed: "killed"
+        case .notStarted: "not started"
+        }
+    }
+}
+
+/// Decides which hook command to run next for one address, and interprets its result. `VirtualIPClaimState` decides
+/// whether the address is wanted; this pure state machine gets there with commands that may be slow.
+///
+/// - One command runs at a time. It is killed if it times out, and a claim is killed if it is no longer wanted.
+/// - A claim that failed or was killed is followed by a release.
+/// - A successful claim is verified with `status` at once and then periodically, because a command may be wrong or the
+///   address may be removed externally. Only "not here" counts as a loss; a `status` that fails or hangs is
+///   inconclusive.
+/// - A release is retried until it succeeds.
+package struct HookStateMachine: Equatable, Sendable {
+    package struct Limits: Equatable, Sendable {
+        package var timeout: Nanoseconds
+        /// The delay between the end of one `status` call and the start of the next.
+        package var statusInterval: Nanoseconds
+        package var releaseRetry = Nanoseconds.seconds(1)
+
+        package init(timeout: Nanoseconds, statusInterval: Nanoseconds) {
+            self.timeout = timeout
+            self.statusInterval = statusInterval
+        }
+    }
+
+    package enum Action: Equatable, Sendable {
+        case run(HookCall)
+        /// Kill the running hook call and all processes that it started.
+        case kill
+    }
+
+    package enum Failure: Equatable, Sendable {
+        case claimFailed
+        case notHere
+    }
+
+    private enum Presence: Equatable, Sendable {
+        case away
+        case here(Term)
+        /// A hook call in this epoch may have assigned the address to this node.
+        case unknown(Term)
+    }
+
+    private struct RunningCall: Equatable, Sendable {
+        var call: HookCall
+        var deadline: Instant
+        var isKilled = false
+    }
+
+    private let address: IPAddress
+    private let limits: Limits
+    /// Whether the address is on this node. It starts as unknown, because an earlier process may have left the address
+    /// behind.
+    private var place = Presence.unknown(.zero)
+    private var run: RunningCall?
+    private var wanted: Term?
+    /// The earliest time for the next `status` or `release` call.
+    private var notBefore = Instant.zero
+
+    package init(_ address: IPAddress, _ limits: Limits) {
+        self.address = address
+        self.limits = limits
+    }
+
+    /// Whether the claim succeeded in the wanted term and no `status` call has contradicted it since.
+    package var isHeld: Bool { wanted.map { place == .here($0) } ?? false }
+
+    /// Whether the address is known to be released and no hook call is running.
+    package var isClear: Bool { place == .away && run == nil }
+
+    /// Sets the term in which this node should hold the address, or nil if it should not hold it.
+    package mutating func want(_ term: Term?) {
+        guard term != wanted else { return }
+        wanted = term
+        notBefore = .zero
+    }
+
+    /// Returns the next action, which the caller must execute immediately. Call this repeatedly until it returns nil.
+    package mutating func next(at now: Instant) -> Action? {
+        if let run {
+            let isUnwanted = run.call.verb != .release && run.call.epoch != wanted
+            guard !run.isKilled, isUnwanted || now >= run.deadline else { return nil }
+            self.run?.isKilled = true
+            return .kill
+        }
+        switch place {
+        case .away:
+            guard let wanted else { return nil }
+            place = .unknown(wanted)
+            return start(.claim, wanted, now)
+        case .here(let epoch) where epoch == wanted:
+            return now >= notBefore ? start(.status, epoch, now) : nil
+        case .here(let epoch), .unknown(let epoch):
+            return now >= notBefore ? start(.release, epoch, now) : nil
+        }
+    }
+
+    /// Records that the running call and all its processes have exited. Returns a failure if the wanted address cannot
+    /// be held.
+    package mutating func ended(_ outcome: HookOutcome, at now: Instant) -> Failure? {
+        guard let call = run?.call else { return nil }
+        run = nil
+        let isWanted = call.epoch == wanted
+        switch (call.verb, outcome) {
+        case (.claim, .exited(status: 0)):
+            if isWanted { place = .here(call.epoch) }
+            return nil
+        case (.claim, _):
+            return isWanted ? .claimFailed : nil
+        case (.status, .exited(status: 1)):
+            place = .unknown(call.epoch)
+            return isWanted ? .notHere : nil
+        case (.status, _):
+            if isWanted { notBefore = now + limits.statusInterval }
+            return nil
+        case (.release, .exited(status: 0)):
+            place = .away
+            return nil
+        case (.release, _):
+            notBefore = now + limits.releaseRetry
+            return nil
+        }
+    }
+
+    /// The time at which `nextAction` must be called again if nothing else happens.
+    package var nextDeadline: Instant {
+        if let run { return run.isKilled ? .distantFuture : run.deadline }
+        return place == .away ? .distantFuture : notBefore
+    }
+
+    private mutating func start(_ verb: HookCall.Verb, _ epoch: Term, _ now: Instant) -> Action {
+        let call = HookCall(verb, address, epoch)
+        run = RunningCall(call: call, deadline: now + limits.timeout)
+        return .run(call)
+    }
+}

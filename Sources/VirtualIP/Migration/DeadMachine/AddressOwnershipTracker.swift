@@ -1,0 +1,26 @@
+import Posix
+
+/// Tracks the addresses that this node holds, and those that it has lost but may still have open connections to.
+package struct AddressOwnershipTracker: Sendable {
+    package private(set) var held: Set<IPAddress> = []
+    private var lost: Set<IPAddress> = []
+
+    package init() {}
+
+    /// Sets the addresses that this node holds and returns the newly gained ones.
+    package mutating func hold(_ addresses: Set<IPAddress>) -> Set<IPAddress> {
+        defer { held = addresses }
+        lost = lost.union(held).subtracting(addresses)
+        return addresses.subtracting(held)
+    }
+
+    /// Records that another node holds `addresses`, which is evident because it shares connections to them.
+    ///
+    /// - Returns: The lost addresses whose connections this node must now drop. Each is returned only once.
+    package mutating func concede(_ addresses: some Sequence<IPAddress>) -> Set<IPAddress> {
+        if lost.isEmpty { return [] }
+        let conceded = lost.intersection(addresses)
+        lost.subtract(conceded)
+        return conceded
+    }
+}

@@ -1,0 +1,101 @@
+import Posix
+import Raft
+
+/// The records of open connections that other nodes have shared. The table has no clock; callers pass in the time.
+///
+/// The records need not be accurate or complete. `ConnectionRebuild` verifies each one against its client, and a
+/// connection without a record is simply lost with its machine.
+package struct ConnectionRecordTable: Sendable {
+    /// The maximum number of records. Each takes about 100 bytes.
+    package static let capacity = 65_536
+    /// A record that is not refreshed within this time belongs to a closed connection and expires.
+    package static let lifetime = Nanoseconds.seconds(15)
+    private static let purgePause = Nanoseconds.seconds(1)
+
+    private struct Key: Hashable {
+        var node: NodeID
+        var place: UInt32
+    }
+
+    private struct Entry {
+        var record: ConnectionRecord
+        var heardAt: Instant
+        var isOrphaned = false
+
+        var canGoOn: Bool { record.rest != nil && !isOrphaned }
+    }
+
+    private var entries: [Key: Entry] = [:]
+    /// The number of connections that could be rebuilt here, because they were idle when they were last shared.
+    package private(set) var resting = 0
+    private var nextPurge = Instant.zero
+
+    package init() {}
+
+    package var count: Int { entries.count }
+
+    /// Inserts or refreshes the records, and returns how many were dropped because the table is full.
+    package mutating func take(_ records: [ConnectionRecord], from node: NodeID, at now: Instant) -> Int {
+        if now >= nextPurge {
+            keep { $0.heardAt + Self.lifetime > now }
+            nextPurge = now + Self.purgePause
+        }
+        var refused = 0
+        for record in records {
+            let key = Key(node: node, place: record.place)
+            let former = entries[key]
+            guard former != nil || entries.count < Self.capacity else {
+                refused += 1
+                continue
+            }
+            let entry = Entry(record: record, heardAt: now)
+            entries[key] = entry
+            resting += (entry.canGoOn ? 1 : 0) - (former?.canGoOn == true ? 1 : 0)
+        }
+        return refused
+    }
+
+    private mutating func keep(_ isKept: (Entry) -> Bool) {
+        entries = entries.filter { isKept($0.value) }
+        countResting()
+    }
+
+    private mutating func countResting() { resting = entries.values.count { $0.canGoOn } }
+
+    /// Removes all nodes' records for `addresses`, because those connections continue without a rebuild.
+    package mutating func forget(to addresses: Set<IPAddress>) {
+        keep { !addresses.contains($0.record.local.ip) }
+    }
+
+    /// Marks the records of a node whose gateway was killed. Its guard hands over the connections that can survive, and
+    /// the rest are reset.
+    package mutating func orphan(from node: NodeID) {
+        for key in entries.keys where key.node == node { entries[key]?.isOrphaned = true }
+        countResting()
+    }
+
+    package struct TakenRecords {
+        package var records: [ConnectionRecord] = []
+        /// The records of a killed gateway's connections, which are either handed over by its guard or reset.
+        package var orphaned: [ConnectionRecord] = []
+    }
+
+    /// Removes the records for `addresses`, and returns the latest unexpired record of each connection.
+    package mutating func take(to addresses: Set<IPAddress>, at now: Instant) -> TakenRecords {
+        var latest: [ConnectionRecord.Flow: Entry] = [:]
+        for (key, entry) in entries where addresses.contains(entry.record.local.ip) {
+            entries[key] = nil
+            guard entry.heardAt + Self.lifetime > now else { continue }
+            if let other = latest[entry.record.flow], other.heardAt >= entry.heardAt { continue }
+            latest[entry.record.flow] = entry
+        }
+        countResting()
+        var taken = TakenRecords()
+        for entry in latest.values {
+            if entry.isOrphaned { taken.orphaned.append(entry.record) } else { taken.records.append(entry.record) }
+        }
+        return taken
+    }
+
+    package var addresses: Set<IPAddress> { Set(entries.values.lazy.map(\.record.local.ip)) }
+}

@@ -1,0 +1,71 @@
+import Posix
+
+/// Schedules the probes that reset the clients of connections that cannot be rebuilt. This is a pure state machine.
+///
+/// Each client gets a probe (`TCPSegment.init(probing:)`) while the reset filter is off. The kernel does not know the
+/// connection, so it answers the client's ACK with an RST. If the client has reconnected from the same port, the new
+/// connection is unaffected.
+///
+/// Probing is necessary because a client that waits for a response sends nothing by itself. Any segment can be lost or
+/// never leave: a failed ARP or neighbour lookup is retried only after a second. So probes are repeated for longer than
+/// neighbour resolution takes.
+package struct ConnectionResetSchedule: Sendable {
+    package enum Limit {
+        /// The delays between successive probes of a client. TCP stacks answer a SYN on an open connection at most once
+        /// every half second.
+        package static let pauses = [60, 600, 600, 1_200, 2_400, 4_800, 4_800].map { Nanoseconds.milliseconds($0) }
+        /// The number of clients that are probed at a time, once per `burstInterval`.
+        package static let burst = 256
+        package static let burstPause = Nanoseconds.milliseconds(1)
+        /// The maximum number of connections being probed. The oldest, which were probed most often, are evicted first.
+        package static let capacity = ConnectionRecordTable.capacity
+    }
+
+    private struct Batch {
+        var records: [ConnectionRecord]
+        var nextAt: Instant
+        var asked = 0
+    }
+
+    /// The batches of connections to probe, oldest first.
+    private var batches: [Batch] = []
+
+    package init() {}
+
+    package var count: Int { batches.reduce(0) { $0 + $1.records.count } }
+    package var nextDeadline: Instant? { batches.lazy.map(\.nextAt).min() }
+
+    package mutating func add(_ records: [ConnectionRecord], at now: Instant) {
+        let records = records.prefix(Limit.capacity)
+        while count + records.count > Limit.capacity { batches.removeFirst() }
+        var at = now
+        for piece in records.pieces(of: Limit.burst) {
+            batches.append(Batch(records: Array(piece), nextAt: at))
+            at = at + Limit.burstPause
+        }
+    }
+
+    /// Returns the connections to `addresses` whose clients are still being probed.
+    package func pending(to addresses: Set<IPAddress>) -> [ConnectionRecord.Flow] {
+        batches.flatMap(\.records).lazy.map(\.flow).filter { addresses.contains($0.local.ip) }
+    }
+
+    /// Stops probing connections to any address outside `addresses`, because their new holders reset them.
+    package mutating func keep(to addresses: Set<IPAddress>) {
+        for index in batches.indices { batches[index].records.removeAll { !addresses.contains($0.local.ip) } }
+        batches.removeAll { $0.records.isEmpty }
+    }
+
+    package mutating func turn(at now: Instant) -> [ConnectionRecord] {
+        var due: [ConnectionRecord] = []
+        for index in batches.indices where batches[index].nextAt <= now && due.count < Limit.burst {
+            due += batches[index].records
+            if batches[index].asked < Limit.pauses.count {
+                batches[index].nextAt = now + Limit.pauses[batches[index].asked]
+            }
+            batches[index].asked += 1
+        }
+        batches.removeAll { $0.asked > Limit.pauses.count }
+        return due
+    }
+}

@@ -1,0 +1,28 @@
+/// Checks the bytes that a client retransmits on a rebuilt connection because the dead machine never acknowledged them.
+///
+/// The dead machine may still have executed the request, because ACKs are delayed and can be lost with the machine. So
+/// the request is treated as if it had already been sent to a backend once.
+package enum RetransmittedRequest {
+    /// A connection with more unacknowledged request bytes than this is reset.
+    package static let limit = 64 << 10
+
+    private static let headEnd = Array("\r\n\r\n".utf8)
+    private static let idempotentMethods = ["GET", "HEAD", "PUT", "DELETE", "OPTIONS", "TRACE"].map {
+        Array("\($0) ".utf8)
+    }
+
+    /// Returns true for exactly one idempotent request head (RFC 9110, section 9.2.2), or for an incomplete head, on
+    /// which no node can have acted.
+    package static func mayBeTaken(_ bytes: [UInt8]) -> Bool {
+        guard let end = firstHeadEnd(bytes) else { return true }
+        return end == bytes.count && idempotentMethods.contains { bytes.starts(with: $0) }
+    }
+
+    private static func firstHeadEnd(_ bytes: [UInt8]) -> Int? {
+        guard bytes.count >= headEnd.count else { return nil }
+        let start = (0...bytes.count - headEnd.count).first { place in
+            bytes[place] == headEnd[0] && bytes[place..<place + headEnd.count].elementsEqual(headEnd)
+        }
+        return start.map { $0 + headEnd.count }
+    }
+}

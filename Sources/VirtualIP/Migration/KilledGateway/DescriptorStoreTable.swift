@@ -1,0 +1,64 @@
+import CLinux
+import Glibc
+import Posix
+import Synchronization
+
+/// A shared-memory table in which a gateway records the state of the connections that its guard stores. Only the
+/// gateway writes, and only when a connection is idle. The guard detects a busy connection by comparing the kernel's
+/// byte count with the recorded one.
+package final class DescriptorStoreTable: @unchecked Sendable {
+    /// The table entry of one connection. Its generation is zero if the slot is unused.
+    private struct Entry: ~Copyable {
+        let generation: Atomic<UInt64>
+        let consumed: Atomic<UInt64>
+    }
+
+    package let capacity: Int
+    private let descriptor: FileDescriptor
+    private let entries: UnsafeMutablePointer<Entry>
+
+    private static let capacityLimit = 1 << 24
+
+    /// Creates a memfd for `capacity` connections. Pages that are never touched use no memory.
+    package convenience init(capacity: Int) throws(SystemError) {
+        precondition(1...Self.capacityLimit ~= capacity, "capacity out of range")
+        let raw = clinux_memfd("gwnode-custody")
+        guard raw >= 0 else { throw SystemError("create shared memory") }
+        let memory = FileDescriptor(owning: raw)
+        guard ftruncate(memory.raw, capacity * MemoryLayout<Entry>.stride) == 0 else {
+            throw SystemError("create shared memory")
+        }
+        try self.init(memory: memory)
+    }
+
+    /// Maps a table whose memfd another process has passed.
+    package init(memory: consuming FileDescriptor) throws(SystemError) {
+        var status = stat()
+        guard fstat(memory.raw, &status) == 0 else { throw SystemError("map shared memory") }
+        capacity = Int(status.st_size) / MemoryLayout<Entry>.stride
+        guard 1...Self.capacityLimit ~= capacity else { throw SystemError("map shared memory", code: EINVAL) }
+        let bytes = capacity * MemoryLayout<Entry>.stride
+        let address = mmap(nil, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, memory.raw, 0)
+        guard let address, address != MAP_FAILED else { throw SystemError("map shared memory") }
+        entries = address.bindMemory(to: Entry.self, capacity: capacity)
+        descriptor = memory
+    }
+
+    deinit { munmap(entries, capacity * MemoryLayout<Entry>.stride) }
+
+    /// The table's memfd, for passing to the guard.
+    package var raw: Int32 { descriptor.raw }
+
+    /// Records that the connection is idle after `consumed` bytes in total have been read from its socket.
+    package func rest(_ place: Int, generation: UInt64, consumed: UInt64) {
+        entries[place].consumed.store(consumed, ordering: .relaxed)
+        entries[place].generation.store(generation, ordering: .releasing)
+    }
+
+    /// Withdraws the connection in `slot` from the descriptor store.
+    package func clear(_ place: Int) { entries[place].generation.store(0, ordering: .releasing) }
+
+    package func generation(_ place: Int) -> UInt64 { entries[place].generation.load(ordering: .acquiring) }
+
+    package func consumed(_ place: Int) -> UInt64 { entries[place].consumed.load(ordering: .relaxed) }
+}

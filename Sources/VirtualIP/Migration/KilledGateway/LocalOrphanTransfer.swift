@@ -1,0 +1,168 @@
+import CLinux
+import Glibc
+import Posix
+import Synchronization
+
+/// The protocol by which a restarted gateway recovers the connections of its killed predecessor on the same machine.
+/// The previous guard listens on an abstract Unix socket named after the interface. Once the gateway holds the
+/// addresses, it sends a request and receives the sockets, the flows to reset, and then EOF.
+///
+/// Each side checks that its peer runs as the same user or as root. If an untrusted process has bound the name, the
+/// guard listens on a variant of it (see `AbstractSocketLock`).
+enum LocalOrphanTransfer {
+    static let question: [UInt8] = [1]
+    static let answer: [UInt8] = [2]
+    static let endedCount = 64
+
+    fileprivate static func name(_ interface: String) -> String { "gwnode-left-\(interface)" }
+
+    /// Connects to the abstract socket `name`. Returns nil unless a trusted process listens there.
+    fileprivate static func visit(_ name: String) -> FileDescriptor? {
+        guard let socket = try? open(), AbstractUnixAddress(name).with({ connect(socket.raw, $0, $1) }) == 0,
+            isOneOfUs(socket.raw)
+        else { return nil }
+        return socket
+    }
+
+    fileprivate static func open() throws(SystemError) -> FileDescriptor {
+        let type = Int32(SOCK_SEQPACKET.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
+        let raw = socket(AF_UNIX, type, 0)
+        guard raw >= 0 else { throw SystemError("open a Unix socket") }
+        return FileDescriptor(owning: raw)
+    }
+
+    fileprivate static func isOneOfUs(_ raw: Int32) -> Bool { [0, geteuid()].contains(clinux_peer_uid(raw)) }
+}
+
+/// The socket on which a killed gateway's guard offers the orphaned connections to a restarted gateway on the same
+/// machine.
+final class LocalOrphanServer: Sendable {
+    private static let sendLimitMilliseconds: Int32 = 1000
+
+    private let listening: FileDescriptor
+    private let visitor = Mutex<GuardChannel?>(nil)
+
+    /// Starts listening for a restarted gateway. Throws if another guard is already listening for this interface.
+    init(of interface: String) throws(SystemError) {
+        let socket = try LocalOrphanTransfer.open()
+        let name = LocalOrphanTransfer.name(interface)
+        var isBound = AbstractUnixAddress(name).with { bind(socket.raw, $0, $1) } == 0
+        if !isBound, LocalOrphanTransfer.visit(name) == nil {
+            isBound = AbstractUnixAddress(AbstractSocketLock.variant(of: name)).with { bind(socket.raw, $0, $1) } == 0
+        }
+        guard isBound, listen(socket.raw, 4) == 0 else {
+            throw SystemError("listen for a restarted gateway on", interface)
+        }
+        listening = socket
+    }
+
+    /// The descriptors to poll for readability.
+    var descriptors: [Int32] { [listening.raw] + visitor.withLock { $0.map { [$0.raw] } ?? [] } }
+
+    /// Accepts pending connections and returns whether a gateway has requested the orphans. Only the most recent client
+    /// is kept.
+    func isAsked() -> Bool {
+        while true {
+            let raw = clinux_accept(listening.raw, nil, nil)
+            if raw < 0 { break }
+            let channel = GuardChannel(owning: raw)
+            if LocalOrphanTransfer.isOneOfUs(raw) { visitor.withLock { $0 = channel } }
+        }
+        return visitor.withLock { visitor in
+            switch visitor?.receive() {
+            case .datagram(let bytes, let descriptors):
+                descriptors.forEach { close($0) }
+                return bytes == LocalOrphanTransfer.question
+            case .end:
+                visitor = nil
+                return false
+            case .nothing, nil: return false
+            }
+        }
+    }
+
+    /// Passes the descriptors to the requesting gateway with SCM_RIGHTS. Returns false if it does not accept them.
+    func pass(_ descriptors: [Int32]) -> Bool {
+        descriptors.pieces(of: Int(CLINUX_PASSED)).allSatisfy { say(LocalOrphanTransfer.answer, passing: Array($0)) }
+    }
+
+    func tell(of ended: [ConnectionRecord.Flow]) -> Bool {
+        ended.pieces(of: LocalOrphanTransfer.endedCount).allSatisfy { piece in
+            var writer = BinaryWriter()
+            writer.write(list: Array(piece))
+            return say(writer.bytes, passing: [])
+        }
+    }
+
+    private func say(_ bytes: [UInt8], passing descriptors: [Int32]) -> Bool {
+        guard let visitor = visitor.withLock({ $0 }) else { return false }
+        while !visitor.send(bytes, passing: descriptors) {
+            var waiting = pollfd(fd: visitor.raw, events: Int16(POLLOUT), revents: 0)
+            let isReady = errno == EAGAIN && poll(&waiting, 1, Self.sendLimitMilliseconds) == 1
+            guard isReady, Int32(waiting.revents) & POLLOUT != 0 else { return false }
+        }
+        return true
+    }
+}
+
+/// A restarted gateway's connection to the previous guard on this machine, which holds the killed gateway's orphaned
+/// connections.
+package struct LocalOrphanClient: ~Copyable {
+    /// The time after which the previous guard has certainly exited.
+    package static let patience = OrphanExporter.patience + .seconds(1)
+
+    package struct RecoveredConnections {
+        package var connections: [MigratedConnection] = []
+        package var ended: [ConnectionRecord.Flow] = []
+    }
+
+    private let channel: GuardChannel
+    private var hasAsked = false
+    private var left = RecoveredConnections()
+
+    package init?(on interface: String) {
+        let name = LocalOrphanTransfer.name(interface)
+        for name in [name] + AbstractSocketLock.variants(of: name) {
+            guard let socket = LocalOrphanTransfer.visit(name) else { continue }
+            channel = GuardChannel(owning: socket.take())
+            return
+        }
+        return nil
+    }
+
+    /// Requests the orphans on the first call, and returns them once all have arrived. Call it repeatedly after this
+    /// node has claimed the addresses.
+    package mutating func take() -> RecoveredConnections? {
+        if !hasAsked {
+            hasAsked = true
+            guard channel.send(LocalOrphanTransfer.question) else { return RecoveredConnections() }
+        }
+        while true {
+            switch channel.receive() {
+            case .nothing: return nil
+            case .end: return left
+            case .datagram(let bytes, let descriptors):
+                left.connections += descriptors.compactMap(Self.connection)
+                if descriptors.isEmpty { left.ended += Self.ended(bytes) }
+            }
+        }
+    }
+
+    private static func ended(_ bytes: [UInt8]) -> [ConnectionRecord.Flow] {
+        var reader = BinaryReader(bytes)
+        do throws(BinaryDecodingError) {
+            return try reader.readList("ended connections", limit: LocalOrphanTransfer.endedCount)
+        } catch {
+            Log.error("vip: cannot read the connections of the previous guard: \(error)")
+            return []
+        }
+    }
+
+    private static func connection(_ descriptor: Int32) -> MigratedConnection? {
+        guard let local = Socket.localAddress(of: descriptor), let peer = Socket.peerAddress(of: descriptor) else {
+            close(descriptor)
+            return nil
+        }
+        return MigratedConnection(DetachedSocket(descriptor: descriptor, unread: []), local: local, peer: peer)
+    }
+}

@@ -1,0 +1,85 @@
+import Posix
+import Raft
+
+/// A UDP message between a killed gateway's guard and the next holder of its addresses. The holder requests chunks of
+/// the encoded `OrphanList` until it has all of them.
+///
+/// Like an `AddressReleaseNotice`, the message is signed with the killed gateway's key.
+package struct OrphanMessage: Equatable, Sendable {
+    package enum Content: Equatable, Sendable {
+        /// `holder`, which leads in `term` and holds the addresses, requests up to `count` chunks from byte `offset`
+        /// on.
+        case ask(holder: NodeID, term: Term, offset: UInt32, count: UInt32)
+        /// A chunk that starts at byte `offset` of an encoded list of `total` bytes.
+        case part(offset: UInt32, total: UInt32, [UInt8])
+        /// The next holder has received and restored all connections.
+        case taken(holder: NodeID)
+    }
+
+    /// The payload size of one chunk, which is small enough to avoid IP fragmentation on any link.
+    package static let partBytes = 1200
+    package static let window: UInt32 = 64
+    package static let datagramLimit = partBytes + 128
+    private static let format: UInt8 = 0xb1
+
+    /// The node whose gateway was killed. `term` is the term in which it held the addresses.
+    package var node: NodeID
+    package var term: Term
+    package var content: Content
+
+    package init(node: NodeID, term: Term, _ content: Content) {
+        self.node = node
+        self.term = term
+        self.content = content
+    }
+
+    package func encoded(key: NoticeSigningKey) -> [UInt8] {
+        var writer = BinaryWriter(reserving: Self.datagramLimit)
+        writer.write(Self.format)
+        writer.write(node.number)
+        writer.write(term.number)
+        switch content {
+        case .ask(let holder, let term, let offset, let count):
+            writer.write(UInt8(1))
+            writer.write(holder.number)
+            writer.write(term.number)
+            writer.write(offset)
+            writer.write(count)
+        case .part(let offset, let total, let bytes):
+            writer.write(UInt8(2))
+            writer.write(offset)
+            writer.write(total)
+            writer.write(bytes: bytes)
+        case .taken(let holder):
+            writer.write(UInt8(3))
+            writer.write(holder.number)
+        }
+        writer.write(SipHash.hash(writer.bytes, key: key))
+        return writer.bytes
+    }
+
+    /// Decodes a message. Returns nil unless it is well-formed and signed with the key of the node that it names.
+    package init?(_ bytes: [UInt8], key: (NodeID) -> NoticeSigningKey?) {
+        var reader = BinaryReader(bytes)
+        do throws(BinaryDecodingError) {
+            try reader.expectVersion(Self.format)
+            node = NodeID(try reader.read())
+            term = Term(try reader.read())
+            switch try reader.read(UInt8.self) {
+            case 1:
+                content = .ask(
+                    holder: NodeID(try reader.read()), term: Term(try reader.read()), offset: try reader.read(),
+                    count: try reader.read())
+            case 2:
+                content = .part(
+                    offset: try reader.read(), total: try reader.read(),
+                    try reader.readBytes("part", limit: Self.partBytes))
+            case 3: content = .taken(holder: NodeID(try reader.read()))
+            case _: return nil
+            }
+            let signature = try reader.read(UInt64.self)
+            try reader.finish()
+            guard let key = key(node), SipHash.hash(Array(bytes.dropLast(8)), key: key) == signature else { return nil }
+        } catch { return nil }
+    }
+}

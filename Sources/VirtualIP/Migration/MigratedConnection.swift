@@ -1,0 +1,32 @@
+import Posix
+
+/// A socket that has been detached from its I/O engine. The receiver must close it.
+package struct DetachedSocket: Sendable {
+    package var descriptor: Int32
+    /// The bytes that were read from the socket but not yet processed.
+    package var unread: [UInt8]
+
+    package init(descriptor: Int32, unread: [UInt8]) {
+        self.descriptor = descriptor
+        self.unread = unread
+    }
+}
+
+/// A client connection from another process or node that this process continues to serve.
+package struct MigratedConnection: Sendable {
+    package var socket: DetachedSocket
+    package var local: SocketAddress
+    package var peer: SocketAddress
+    package var flow: ConnectionRecord.Flow { .init(local: local, peer: peer) }
+
+    package init(_ socket: DetachedSocket, local: SocketAddress, peer: SocketAddress) {
+        self.socket = socket
+        self.local = local
+        self.peer = peer
+    }
+
+    init(resuming repaired: TCPRepairSocket) throws(SystemError) {
+        let socket = DetachedSocket(descriptor: try repaired.resume().take(), unread: [])
+        self.init(socket, local: repaired.image.local, peer: repaired.image.peer)
+    }
+}

@@ -1,0 +1,42 @@
+import Synchronization
+
+/// A snapshot of how many client connections have migrated since the node started, by outcome.
+package struct MovedConnectionCounts: Codable, Hashable, Sendable {
+    /// The number of connections that moved to another node.
+    package var away: UInt64
+    /// The number of connections that were taken over and resumed on this node.
+    package var here: UInt64
+    /// The number of connections that could not be exported or restored.
+    package var lost: UInt64
+    /// The number of idle connections in the guard's descriptor store, which would survive if the gateway were killed
+    /// now.
+    package var guarded: UInt64
+
+    package init(away: UInt64 = 0, here: UInt64 = 0, lost: UInt64 = 0, guarded: UInt64 = 0) {
+        self.away = away
+        self.here = here
+        self.lost = lost
+        self.guarded = guarded
+    }
+
+    package var hasMoved: Bool { away + here + lost > 0 }
+}
+
+/// Thread-safe counters of the client connections that have migrated since the node started.
+package final class MigrationStats: Sendable {
+    private let away = Atomic<UInt64>(0)
+    private let here = Atomic<UInt64>(0)
+    private let ended = Atomic<UInt64>(0)
+
+    package init() {}
+
+    package func movedAway(_ count: Int) { away.add(UInt64(count), ordering: .relaxed) }
+    package func movedHere(_ count: Int) { here.add(UInt64(count), ordering: .relaxed) }
+    package func lost(_ count: Int) { ended.add(UInt64(count), ordering: .relaxed) }
+
+    package func add(to moved: inout MovedConnectionCounts) {
+        moved.away += away.load(ordering: .relaxed)
+        moved.here += here.load(ordering: .relaxed)
+        moved.lost += ended.load(ordering: .relaxed)
+    }
+}

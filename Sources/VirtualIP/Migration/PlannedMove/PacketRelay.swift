@@ -1,0 +1,177 @@
+import CLinux
+import Glibc
+import Posix
+import Synchronization
+
+/// Captures the TCP segments that arrive for addresses while they move away, and forwards them to the machine that
+/// announces the addresses next (see `PacketRelayBuffer`). Runs on a dedicated thread.
+///
+/// Its packet socket sees each packet before the kernel gate drops it. The relay never responds to a packet itself.
+package final class PacketRelay: Sendable {
+    /// How long packets are buffered and forwarded. This is longer than a move blocks them.
+    package static let duration = Nanoseconds.seconds(1)
+
+    private struct State {
+        /// The addresses whose packets are buffered. Empty while the relay is idle.
+        var addresses: Set<IPAddress> = []
+        var scope = PacketRelayBuffer.Scope.newConnections
+        var awaitsConnections = false
+        /// The addresses whose move was cancelled, and whose buffered SYNs are to be delivered locally.
+        var returning: Set<IPAddress> = []
+        var endsAt = Instant.zero
+        var isStopping = false
+    }
+
+    private let socket: PacketSocket
+    private let delivery = LocalPacketInjector()
+    private let interface: UInt32
+    private let state = Mutex(State())
+    private let wake: WakeEvent
+    private let thread = Mutex<Thread?>(nil)
+
+    /// Opens the packet socket, which needs CAP_NET_RAW. It captures nothing until `start` is called.
+    package init(interface: UInt32) throws(SystemError) {
+        socket = try PacketSocket(interface: interface)
+        wake = try WakeEvent()
+        self.interface = interface
+        // Enlarge the receive buffer. The kernel charges more than a packet's length against it.
+        try? Socket.enlarge(socket.raw, .receiving, toHold: PacketRelayBuffer.Limit.bytes)
+        var on: Int32 = 1
+        setsockopt(socket.raw, SOL_PACKET, PACKET_IGNORE_OUTGOING, &on, socklen_t(MemoryLayout<Int32>.size))
+        let started = try Thread(name: "relay", stackBytes: 256 << 10) { [self] in run() }
+        thread.withLock { $0 = started }
+    }
+
+    /// Starts buffering packets for `addresses`, in addition to any current ones. A nil `scope` keeps the current
+    /// scope, which is initially new connections. With `awaitsConnections`, segments of established connections are
+    /// forwarded only after `connectionsRestored`.
+    package func begin(
+        _ addresses: Set<IPAddress>, _ scope: PacketRelayBuffer.Scope? = nil, awaitsConnections: Bool = false
+    ) {
+        guard !socket.hardware.isEmpty else { return }
+        state.withLock { state in
+            let wasIdle = state.addresses.isEmpty
+            state.addresses.formUnion(addresses)
+            state.returning.subtract(addresses)
+            state.scope = scope ?? state.scope
+            if awaitsConnections { state.awaitsConnections = true }
+            state.endsAt = .now() + Self.duration
+            do throws(SystemError) {
+                try socket.attach(filter: RelayBPFFilter.program(state.scope, for: state.addresses))
+                if wasIdle { try socket.hear(ETH_P_ALL) }
+            } catch {
+                Log.warning("vip: packets that arrive during the move are lost: \(error)")
+            }
+        }
+        wake.signal()
+    }
+
+    /// Delivers the buffered SYNs for `addresses` to the local stack, because this machine keeps the addresses after
+    /// all.
+    package func letIn(_ addresses: Set<IPAddress>) {
+        let isMeant = state.withLock { state in
+            state.returning.formUnion(addresses.intersection(state.addresses))
+            return !state.returning.isEmpty
+        }
+        if isMeant { wake.signal() }
+    }
+
+    /// Signals that the next holder has restored the open connections, so their segments can be forwarded.
+    package func connectionsAreThere() {
+        state.withLock { $0.awaitsConnections = false }
+        wake.signal()
+    }
+
+    /// Tells the thread to stop once the current relay period is over. Does not wait for it.
+    package func stop() {
+        endSoon()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    /// Detaches the thread, which exits once the current relay period is over.
+    func endSoon() {
+        tellToEnd()
+        thread.withLock { $0.take() }?.detach()
+    }
+
+    private func tellToEnd() {
+        state.withLock { $0.isStopping = true }
+        wake.signal()
+    }
+
+    private func run() {
+        var arrivals = noArrivals()
+        // The buffer fits the largest possible IP packet.
+        var buffer = [UInt8](repeating: 0, count: 64 << 10)
+        while let left = timeLeft(&arrivals) {
+            var polls = [socket.raw, wake.raw].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+            _ = poll(&polls, nfds_t(polls.count), left == .zero ? -1 : Int32(left.milliseconds.rounded(.up)))
+            if polls[1].revents != 0 { wake.clear() }
+            // Reload the state on every wakeup, because a packet may arrive before the wake event of a new relay
+            // period.
+            let state = state.withLock { state in
+                defer { Self.endReturning(&state) }
+                return state
+            }
+            if arrivals.addresses.isEmpty, !state.addresses.isEmpty { arrivals = noArrivals() }
+            (arrivals.addresses, arrivals.scope) = (state.addresses, state.scope)
+            if arrivals.awaitsConnections, !state.awaitsConnections {
+                arrivals.connectionsAreThere().forEach(send)
+            }
+            arrivals.awaitsConnections = state.awaitsConnections
+            while let (bytes, protocolNumber, sender) = socket.receive(into: &buffer) {
+                arrivals.take(bytes, protocolNumber: protocolNumber, from: sender).forEach(send)
+            }
+            for packet in arrivals.letIn(state.returning) { delivery.deliver(packet) }
+        }
+    }
+
+    /// Creates an empty buffer for a new relay period. The link's MAC address or MTU may have changed since the last
+    /// one.
+    private func noArrivals() -> PacketRelayBuffer {
+        PacketRelayBuffer(own: socket.hardware, packetBytes: Self.packetBytes(socket.raw, interface))
+    }
+
+    /// Stops buffering for the addresses that stay on this machine, and ends the relay period if no others remain.
+    private static func endReturning(_ state: inout State) {
+        if state.returning.isEmpty { return }
+        let others = state.addresses.subtracting(state.returning)
+        state.returning = []
+        if others.isEmpty { state.endsAt = .now() } else { state.addresses = others }
+    }
+
+    /// Returns the time left in the current relay period, zero if the relay is idle, or nil if the thread should exit.
+    private func timeLeft(_ arrivals: inout PacketRelayBuffer) -> Nanoseconds? {
+        state.withLock { state -> Nanoseconds? in
+            guard !state.addresses.isEmpty else { return state.isStopping ? nil : .zero }
+            let left = state.endsAt - Instant.now()
+            if left > .zero { return left }
+            try? socket.hear(0)
+            state.addresses = []
+            state.scope = .newConnections
+            state.awaitsConnections = false
+            arrivals = noArrivals()
+            return state.isStopping ? nil : .zero
+        }
+    }
+
+    /// Forwards a packet and ignores errors, because the packet would also have been lost without the relay.
+    private func send(_ forward: PacketRelayBuffer.Forward) {
+        let protocolNumber =
+            switch forward.packet.version {
+            case .four: ETH_P_IP
+            case .six: ETH_P_IPV6
+            }
+        try? socket.send("a relayed packet", forward.packet.bytes, protocolNumber, to: forward.target)
+    }
+
+    /// Returns the interface's MTU, or 1500 if it cannot be read.
+    private static func packetBytes(_ raw: Int32, _ interface: UInt32) -> Int {
+        var request = ifreq()
+        let isNamed = withUnsafeMutableBytes(of: &request) {
+            if_indextoname(interface, $0.baseAddress!.assumingMemoryBound(to: CChar.self)) != nil
+        }
+        guard isNamed, ioctl(raw, UInt(SIOCGIFMTU), &request) == 0 else { return 1500 }
+        return Int(request.ifr_ifru.ifru_mtu)
+    }
+}

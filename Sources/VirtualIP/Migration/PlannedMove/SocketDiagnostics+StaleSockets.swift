@@ -1,0 +1,107 @@
+import CLinux
+import Glibc
+import Posix
+
+/// Destroys the stale sockets of closed connections. While an address was elsewhere, a client may have reused its port
+/// or continued on another machine. A stale socket would answer that client with wrong sequence numbers instead of an
+/// RST, and can prevent restoring a connection with the same 4-tuple.
+extension SocketDiagnostics {
+    /// The fate of a connection for which the kernel may still have a stale socket.
+    package enum ConnectionFate {
+        /// The connection continued elsewhere and is being restored here, so any closing socket for it is outdated.
+        case goesOn
+        /// The connection has ended, and its client is being probed in order to reset it.
+        case hasEnded
+    }
+
+    /// TCP_FIN_WAIT2 and TCP_TIME_WAIT (include/net/tcp_states.h), in which the client has acknowledged all data and
+    /// the FIN.
+    private static let ended: Set<UInt8> = [5, 6]
+    /// TCP_FIN_WAIT1, TCP_LAST_ACK and TCP_CLOSING, in which the client has not acknowledged the FIN.
+    private static let ending: Set<UInt8> = [4, 9, 11]
+    /// A closing socket counts as stale after this long without an ACK. The client is probed meanwhile, so it would
+    /// have responded if it still used the connection.
+    private static let silenceMilliseconds: UInt32 = 500
+
+    fileprivate struct SocketInfo {
+        var message: inet_diag_msg
+        /// The time since the client's last ACK (`tcpi_last_ack_recv`), or nil if the kernel does not report it.
+        var silentMilliseconds: UInt32?
+    }
+
+    /// Destroys the socket for `flow` with SOCK_DESTROY, unless it is open or is still closing with a responsive
+    /// client. Has no effect on a kernel without CONFIG_INET_DIAG_DESTROY.
+    package borrowing func clear(_ flow: ConnectionRecord.Flow, _ leftover: ConnectionFate) throws(SystemError) {
+        var request = inet_diag_req_v2()
+        request.sdiag_family = UInt8(flow.local.family)
+        request.sdiag_protocol = UInt8(IPPROTO_TCP)
+        request.idiag_ext = 1 << UInt8(INET_DIAG_INFO - 1)
+        request.id = inet_diag_sockid(flow)
+        guard let found = try answer(to: request, SOCK_DIAG_BY_FAMILY, flags: NLM_F_REQUEST),
+            Self.isLeft(found, leftover)
+        else { return }
+        // Use the returned ID, whose cookie ensures that a newer socket with the same 4-tuple is not destroyed.
+        request.id = found.message.id
+        request.sdiag_family = found.message.idiag_family
+        _ = try answer(to: request, SOCK_DESTROY, flags: NLM_F_REQUEST | NLM_F_ACK)
+    }
+
+    private static func isLeft(_ found: SocketInfo, _ leftover: ConnectionFate) -> Bool {
+        if ended.contains(found.message.idiag_state) { return true }
+        guard ending.contains(found.message.idiag_state) else { return false }
+        return switch leftover {
+        case .goesOn: true
+        case .hasEnded: isGivenUp(found.message) || found.silentMilliseconds.map { $0 > silenceMilliseconds } == true
+        }
+    }
+
+    /// Sends a sock_diag request for one socket. Returns nil if the socket does not exist, or the kernel replies with
+    /// only an acknowledgement or an error.
+    private borrowing func answer(
+        to request: inet_diag_req_v2, _ type: Int32, flags: Int32
+    ) throws(SystemError) -> SocketInfo? {
+        var message = NetlinkMessageBuilder(type: type, flags: flags, 1)
+        message.append(request)
+        let bytes = message.finished()
+        guard Glibc.send(descriptor.raw, bytes, bytes.count, 0) == bytes.count else {
+            throw SystemError("look up a connection")
+        }
+        return try withUnsafeTemporaryAllocation(byteCount: 4096, alignment: 8) { buffer throws(SystemError) in
+            let count = retryingOnInterrupt { recv(descriptor.raw, buffer.baseAddress!, buffer.count, 0) }
+            let headerBytes = MemoryLayout<nlmsghdr>.size
+            guard count >= headerBytes else { throw SystemError("look up a connection") }
+            guard Int32(buffer.loadUnaligned(as: nlmsghdr.self).nlmsg_type) == SOCK_DIAG_BY_FAMILY else { return nil }
+            return SocketInfo(UnsafeRawBufferPointer(rebasing: buffer[headerBytes..<count]))
+        }
+    }
+}
+
+extension SocketDiagnostics.SocketInfo {
+    private static let silenceOffset = MemoryLayout<tcp_info>.offset(of: \.tcpi_last_ack_recv)!
+
+    /// Parses an `inet_diag_msg` and its attributes. Returns nil if the message is truncated.
+    fileprivate init?(_ bytes: UnsafeRawBufferPointer) {
+        guard bytes.count >= MemoryLayout<inet_diag_msg>.size else { return nil }
+        message = bytes.loadUnaligned(as: inet_diag_msg.self)
+        var rest = bytes.dropFirst(netlinkAligned(MemoryLayout<inet_diag_msg>.size))
+        while let attribute = rest.read(rtattr.self), attribute.rta_len >= MemoryLayout<rtattr>.size {
+            if attribute.rta_type == INET_DIAG_INFO {
+                silentMilliseconds = rest.prefix(Int(attribute.rta_len))
+                    .dropFirst(MemoryLayout<rtattr>.size + Self.silenceOffset).read(UInt32.self)
+            }
+            rest = rest.dropFirst(netlinkAligned(Int(attribute.rta_len)))
+        }
+    }
+}
+
+extension inet_diag_sockid {
+    fileprivate init(_ flow: ConnectionRecord.Flow) {
+        self.init()
+        idiag_sport = flow.local.port.bigEndian
+        idiag_dport = flow.peer.port.bigEndian
+        withUnsafeMutableBytes(of: &idiag_src) { $0.copyBytes(from: flow.local.ip.networkBytes) }
+        withUnsafeMutableBytes(of: &idiag_dst) { $0.copyBytes(from: flow.peer.ip.networkBytes) }
+        // This value is INET_DIAG_NOCOOKIE, which matches any socket.
+        idiag_cookie = (.max, .max)
+    }
+}

@@ -1,0 +1,129 @@
+import CLinux
+import Glibc
+import Posix
+import Synchronization
+
+/// Detects other machines that answer for this node's virtual addresses, by sending ARP and neighbour discovery probes
+/// from a dedicated thread.
+package final class AddressConflictMonitor: Sendable {
+    private struct State {
+        var holders = AddressConflictDetector()
+        var isStopping = false
+    }
+
+    private let link: PacketSocket
+    /// The raw socket that receives neighbour advertisements, or nil if the kernel has no IPv6.
+    private let advertisements: Int32?
+    private let state = Mutex(State())
+    private let wake: WakeEvent
+    private let onChange: @Sendable () -> Void
+
+    /// Starts the monitor, which needs CAP_NET_RAW. `onChange` is called on its thread when `conflicts` changes.
+    package init(interface: UInt32, onChange: @escaping @Sendable () -> Void) throws(SystemError) {
+        link = try PacketSocket(interface: interface)
+        advertisements = Self.advertisements(on: interface)?.take()
+        wake = try WakeEvent()
+        self.onChange = onChange
+        try link.hear(ETH_P_ARP)
+        try Thread(name: "neighbours", stackBytes: 256 << 10) { [self] in run() }.detach()
+    }
+
+    deinit {
+        if let advertisements { close(advertisements) }
+    }
+
+    package func hold(_ addresses: Set<IPAddress>) {
+        state.withLock { $0.holders.hold(addresses, at: .now()) }
+        wake.signal()
+    }
+
+    /// The MAC address of the other machine for each address with a confirmed conflict.
+    package var found: [IPAddress: AddressConflictDetector.MACAddress] { state.withLock { $0.holders.found } }
+
+    /// Tells the thread to exit, without waiting for it.
+    package func stop() {
+        state.withLock { $0.isStopping = true }
+        wake.signal()
+    }
+
+    private func run() {
+        var buffer = [UInt8](repeating: 0, count: 2048)
+        while true {
+            let (isStopping, deadline) = state.withLock { ($0.isStopping, $0.holders.nextDeadline) }
+            if isStopping { return }
+            let left = deadline == .distantFuture ? -1 : Int32((deadline - .now()).milliseconds.rounded(.up))
+            var waiting = [link.raw, advertisements ?? -1, wake.raw].map {
+                pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
+            }
+            _ = poll(&waiting, nfds_t(waiting.count), left)
+            wake.clear()
+            let before = found
+            while let (bytes, _, sender) = link.receive(into: &buffer) {
+                if let address = NeighbourPacket.arpSender(bytes) { note(address, sender) }
+            }
+            while let (address, sender) = nextAdvertisement(&buffer) { note(address, sender) }
+            for address in state.withLock({ $0.holders.questions(at: .now()) }) { ask(for: address) }
+            if found != before { onChange() }
+        }
+    }
+
+    private func note(_ address: IPAddress, _ sender: AddressConflictDetector.MACAddress) {
+        // A machine with two interfaces on the same link answers its own probes, which is not a conflict.
+        guard !Self.isOfThisMachine(sender) else { return }
+        state.withLock { $0.holders.heard(address, from: sender, at: .now()) }
+    }
+
+    /// Sends a probe for `address`. Errors are ignored, because the probe is repeated later.
+    private func ask(for address: IPAddress) {
+        let hardware = link.hardware
+        guard !hardware.isEmpty else { return }
+        if address.isIPv4 {
+            let probe = NeighbourPacket.arpProbe(address, hardware: hardware)
+            try? link.send("a probe", probe, ETH_P_ARP, to: NeighbourPacket.broadcast)
+        } else {
+            let probe = NeighbourPacket.neighbourProbe(address)
+            try? link.send("a probe", probe, ETH_P_IPV6, to: NeighbourPacket.solicitedNodeHardware(address))
+        }
+    }
+
+    /// Opens a raw ICMPv6 socket that receives only neighbour advertisements. A packet socket would also receive all
+    /// client traffic.
+    private static func advertisements(on interface: UInt32) -> FileDescriptor? {
+        let type = Int32(SOCK_RAW.rawValue) | Int32(SOCK_CLOEXEC.rawValue) | Int32(SOCK_NONBLOCK.rawValue)
+        let raw = socket(AF_INET6, type, Int32(IPPROTO_ICMPV6))
+        guard raw >= 0 else { return nil }
+        let descriptor = FileDescriptor(owning: raw)
+        var index = Int32(interface)
+        var blocked = [UInt32](repeating: .max, count: 8)
+        blocked[Int(NeighbourPacket.advertisementType / 32)] &= ~(1 << (NeighbourPacket.advertisementType % 32))
+        let filterOption: Int32 = 1
+        guard
+            setsockopt(raw, SOL_SOCKET, SO_BINDTOIFINDEX, &index, socklen_t(MemoryLayout<Int32>.size)) == 0,
+            setsockopt(raw, Int32(IPPROTO_ICMPV6), filterOption, &blocked, socklen_t(blocked.count * 4)) == 0
+        else { return nil }
+        return descriptor
+    }
+
+    private func nextAdvertisement(_ buffer: inout [UInt8]) -> (IPAddress, AddressConflictDetector.MACAddress)? {
+        guard let raw = advertisements else { return nil }
+        while true {
+            let count = retryingOnInterrupt { recv(raw, &buffer, buffer.count, 0) }
+            if count < 0 { return nil }
+            if let advertisement = NeighbourPacket.holder(inAdvertisement: buffer[..<count]) { return advertisement }
+        }
+    }
+
+    private static func isOfThisMachine(_ hardware: AddressConflictDetector.MACAddress) -> Bool {
+        var first: UnsafeMutablePointer<ifaddrs>?
+        guard getifaddrs(&first) == 0 else { return false }
+        defer { freeifaddrs(first) }
+        var next = first
+        while let entry = next?.pointee {
+            next = entry.ifa_next
+            guard let address = entry.ifa_addr, Int32(address.pointee.sa_family) == AF_PACKET else { continue }
+            let own = UnsafeRawPointer(address).loadUnaligned(as: sockaddr_ll.self)
+            if PacketSocket.hardware(of: own) == hardware { return true }
+        }
+        return false
+    }
+}

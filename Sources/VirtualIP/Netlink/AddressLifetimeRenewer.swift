@@ -1,0 +1,96 @@
+import Glibc
+import Posix
+import Synchronization
+
+/// Adds addresses to an interface with a short lifetime, and renews that lifetime on a dedicated thread.
+///
+/// The kernel changes addresses under one lock for all network namespaces, which any process may hold for a long time.
+/// Adding or removing an address has to wait for that lock, but renewing a lease must not.
+final class AddressLifetimeRenewer: Sendable {
+    private struct State: ~Copyable {
+        var netlink: NetlinkSocket
+        var held: Set<IPAddress> = []
+    }
+
+    /// The valid lifetime of an address. The kernel removes the address this long after its last renewal.
+    static let lifetimeSeconds: UInt32 = 3
+
+    private let interface: UInt32
+    private let state: Mutex<State>
+    private let lost = Mutex<Set<IPAddress>>([])
+    private let due: WakeEvent
+    private let isStopping = Atomic(false)
+    private let thread = Mutex<Thread?>(nil)
+
+    init(interface: UInt32, _ netlink: consuming NetlinkSocket) throws(SystemError) {
+        self.interface = interface
+        state = Mutex(State(netlink: netlink))
+        due = try WakeEvent()
+        let started = try Thread(name: "lifetimes", stackBytes: 256 << 10) { [self] in renewWhenDue() }
+        thread.withLock { $0 = started }
+    }
+
+    func stop() {
+        tellToEnd()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    func endSoon() {
+        tellToEnd()
+        thread.withLock { $0.take() }?.detach()
+    }
+
+    private func tellToEnd() {
+        isStopping.store(true, ordering: .releasing)
+        due.signal()
+    }
+
+    func add(_ address: IPAddress) throws(SystemError) {
+        try state.withLock { state throws(SystemError) in
+            try state.netlink.add(address, interface: interface, lifetimeSeconds: Self.lifetimeSeconds)
+            state.held.insert(address)
+        }
+        lost.withLock { _ = $0.remove(address) }
+    }
+
+    /// Removes the address. Afterwards no renewal can add it again, not even one that was in progress.
+    func remove(_ address: IPAddress) throws(SystemError) {
+        try state.withLock { state throws(SystemError) in
+            state.held.remove(address)
+            try state.netlink.deleteIfPresent(address, interface: interface)
+        }
+    }
+
+    /// Asks the thread to renew all addresses, without blocking.
+    func renew() { due.signal() }
+
+    /// Returns the addresses whose renewal has failed since the last call.
+    func takeLost() -> Set<IPAddress> {
+        lost.withLock { lost in
+            defer { lost = [] }
+            return lost
+        }
+    }
+
+    private func renewWhenDue() {
+        while true {
+            var waiting = pollfd(fd: due.raw, events: Int16(POLLIN), revents: 0)
+            _ = poll(&waiting, 1, -1)
+            if isStopping.load(ordering: .acquiring) { return }
+            due.clear()
+            for address in state.withLock({ $0.held }) { renew(address) }
+        }
+    }
+
+    private func renew(_ address: IPAddress) {
+        do throws(SystemError) {
+            try state.withLock { state throws(SystemError) in
+                guard state.held.contains(address) else { return }
+                try state.netlink.add(address, interface: interface, lifetimeSeconds: Self.lifetimeSeconds)
+            }
+        } catch {
+            Log.warning("vip: \(error)")
+            lost.withLock { _ = $0.insert(address) }
+        }
+    }
+}

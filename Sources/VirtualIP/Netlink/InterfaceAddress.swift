@@ -1,0 +1,43 @@
+import Posix
+
+/// An address on one of this machine's interfaces.
+package struct InterfaceAddress: Equatable, Sendable {
+    package var address: IPAddress
+    package var prefixLength: UInt8
+    package var interface: UInt32
+    /// The remaining valid lifetime of the address, or nil if it is permanent.
+    package var secondsLeft: UInt32?
+
+    package init(_ address: IPAddress, prefixLength: UInt8, interface: UInt32, secondsLeft: UInt32? = nil) {
+        self.address = address
+        self.prefixLength = prefixLength
+        self.interface = interface
+        self.secondsLeft = secondsLeft
+    }
+
+    /// Whether the prefix length is /32 or /128, as it is for virtual addresses.
+    private var isSingle: Bool { prefixLength == (address.isIPv4 ? 32 : 128) }
+
+    /// Whether a gwnode guard added the address, judging by its full-length prefix and short lifetime.
+    var isHeld: Bool {
+        isSingle && secondsLeft.map { $0 <= AddressLifetimeRenewer.lifetimeSeconds } ?? false
+    }
+
+    private var isLinkLocal: Bool { !address.isIPv4 && address.high >> 54 == 0xfe80 >> 6 }
+
+    /// Returns whether the address is the machine's own. Some clouds assign a permanent /32 or /128, which is then the
+    /// only address of its family on the interface. Next to other addresses, it is a leftover of some virtual IP tool.
+    fileprivate func isOwn(among all: some Sequence<InterfaceAddress>) -> Bool {
+        if isHeld { return false }
+        if !isSingle || secondsLeft != nil { return true }
+        return !all.contains { other in
+            other.interface == interface && other.address.isIPv4 == address.isIPv4 && other.address != address
+                && !other.isHeld && !other.isLinkLocal
+        }
+    }
+}
+
+extension Sequence<InterfaceAddress> {
+    /// The machine's own addresses, as opposed to virtual ones.
+    package var machineOwn: Set<IPAddress> { Set(lazy.filter { $0.isOwn(among: self) }.map(\.address)) }
+}

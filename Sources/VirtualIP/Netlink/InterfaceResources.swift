@@ -1,0 +1,59 @@
+import Posix
+
+/// The sockets and threads that are bound to one interface index. An interface that is deleted and recreated gets a new
+/// index, and needs a new instance.
+final class InterfaceResources {
+    let interface: UInt32
+    let monitor: LinkMonitor
+    let addresses: AddressLifetimeRenewer
+    let announcements: AddressAnnouncer
+    let relay: PacketRelay
+    let neighbours: AddressConflictMonitor
+
+    /// Opens the sockets and starts the threads. `onChange` is called on those threads.
+    init(
+        _ interface: UInt32, name: String, _ netlink: consuming NetlinkSocket, onChange: @escaping @Sendable () -> Void
+    ) throws(SystemError) {
+        self.interface = interface
+        announcements = try AddressAnnouncer(interface: interface)
+        let monitor = try LinkMonitor(interface: interface, name: name, onChange: onChange)
+        let relay: PacketRelay
+        let neighbours: AddressConflictMonitor
+        do throws(SystemError) { relay = try PacketRelay(interface: interface) } catch {
+            monitor.stop()
+            throw error
+        }
+        do throws(SystemError) {
+            neighbours = try AddressConflictMonitor(interface: interface, onChange: onChange)
+        } catch {
+            monitor.stop()
+            relay.endSoon()
+            throw error
+        }
+        do throws(SystemError) { addresses = try AddressLifetimeRenewer(interface: interface, netlink) } catch {
+            monitor.stop()
+            relay.endSoon()
+            neighbours.stop()
+            throw error
+        }
+        self.monitor = monitor
+        self.relay = relay
+        self.neighbours = neighbours
+    }
+
+    /// Stops all threads, and waits for those that monitor the link and renew addresses.
+    func stop() {
+        monitor.stop()
+        neighbours.stop()
+        relay.stop()
+        addresses.stop()
+    }
+
+    /// Stops all threads without waiting for pending address changes. Use this when the interface has been deleted.
+    func abandon() {
+        monitor.stop()
+        neighbours.stop()
+        relay.endSoon()
+        addresses.endSoon()
+    }
+}

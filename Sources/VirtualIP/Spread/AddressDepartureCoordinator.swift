@@ -1,0 +1,72 @@
+import Posix
+import Raft
+import Synchronization
+
+/// A set of virtual addresses that move to another node without a change of leadership.
+package struct AddressDeparture: Equatable, Sendable {
+    package var addresses: Set<IPAddress>
+    package var nextHolder: NodeID?
+
+    package init(_ addresses: Set<IPAddress> = [], to nextHolder: NodeID? = nil) {
+        self.addresses = addresses
+        self.nextHolder = nextHolder
+    }
+}
+
+/// Coordinates address moves that involve no change of leadership. The consensus thread requests a move, and the mover
+/// thread performs it and reports when the clients have been evacuated.
+package final class AddressDepartureCoordinator: Sendable {
+    private struct State {
+        var wanted = AddressDeparture()
+        var isBegun = false
+        var deserted: Set<IPAddress> = []
+        /// The evacuated addresses that have stayed on this machine without interruption since their evacuation.
+        var remaining: Set<IPAddress> = []
+    }
+
+    private let state = Mutex(State())
+
+    package init() {}
+
+    /// The addresses whose clients have been migrated, or were told to reconnect and had time to do so.
+    package var deserted: Set<IPAddress> { state.withLock { $0.deserted } }
+
+    /// Whether every evacuated address has left this machine at some point, even if it has since come back.
+    package var haveLeft: Bool { state.withLock { $0.remaining.isEmpty } }
+
+    /// Updates the requested move. Call it on every turn, so that even a brief absence of an address is noticed.
+    /// Returns true if the mover has a move to start.
+    package func want(_ departure: AddressDeparture, held: [IPAddress]) -> Bool {
+        state.withLock { state in
+            state.wanted = departure
+            state.remaining.formIntersection(held)
+            return !departure.addresses.isEmpty && !state.isBegun
+        }
+    }
+
+    /// Starts the requested move. Returns nil if none is requested or one is already in progress.
+    package func begin() -> AddressDeparture? {
+        state.withLock { state in
+            guard !state.wanted.addresses.isEmpty, !state.isBegun else { return nil }
+            state.isBegun = true
+            return state.wanted
+        }
+    }
+
+    package func isWanted(_ departure: AddressDeparture) -> Bool {
+        state.withLock { state in
+            state.wanted.nextHolder == departure.nextHolder && departure.addresses.isSubset(of: state.wanted.addresses)
+        }
+    }
+
+    package func note(deserted addresses: Set<IPAddress>) {
+        state.withLock { ($0.deserted, $0.remaining) = (addresses, addresses) }
+    }
+
+    package func end() {
+        state.withLock { state in
+            state.isBegun = false
+            (state.deserted, state.remaining) = ([], [])
+        }
+    }
+}

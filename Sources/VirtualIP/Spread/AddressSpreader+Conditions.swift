@@ -1,0 +1,81 @@
+import Posix
+import Raft
+
+extension AddressSpreader {
+    /// A snapshot of the inputs from which the spreader decides which addresses to hold and to lend.
+    package struct Conditions: Sendable {
+        package var now: Instant
+        package var raft: RaftCoreStatus
+        package var addresses: [IPAddress]
+        package var isSpread: Bool
+        package var loans: [IPAddress: AddressLoan]
+        /// The nodes that should hold no address as long as other nodes can.
+        package var drained: Set<NodeID>
+        /// The nodes that must hold no address but do not know that themselves, so the leader recalls their loans.
+        package var barred: Set<NodeID>
+        /// The virtual addresses that may still be assigned on this machine.
+        package var occupied: Set<IPAddress>
+        /// The addresses whose clients have been evacuated, as `Decision.departing` requested.
+        package var deserted: Set<IPAddress>
+        /// The addresses that this machine failed to claim.
+        package var refused: Set<IPAddress>
+        package var isAble: Bool
+        /// Whether an upgrade is about to replace this process.
+        package var pauses: Bool
+
+        package init(
+            now: Instant, raft: RaftCoreStatus, addresses: [IPAddress], isSpread: Bool, loans: [IPAddress: AddressLoan],
+            drained: Set<NodeID> = [], barred: Set<NodeID> = [], occupied: Set<IPAddress>,
+            deserted: Set<IPAddress> = [], refused: Set<IPAddress> = [], isAble: Bool = true, pauses: Bool = false
+        ) {
+            self.now = now
+            self.raft = raft
+            self.addresses = addresses
+            self.isSpread = isSpread
+            self.loans = loans
+            self.drained = drained
+            self.barred = barred
+            self.occupied = occupied
+            self.deserted = deserted
+            self.refused = refused
+            self.isAble = isAble
+            self.pauses = pauses
+        }
+    }
+
+    package struct Decision: Sendable {
+        /// The lease under which this node holds its share of the addresses.
+        package var lease: Lease?
+        package var share = AddressShare.all
+        package var lent: [NodeID: [LendableResource]] = [:]
+        package var long: Set<NodeID> = []
+        /// The request that this node sends to the leader as a borrower, or nil if it takes no part in lending.
+        package var wish: BorrowerRequest?
+        /// The loan changes to propose. A change that is not applied is returned again later.
+        package var changes: [AddressLoanChange] = []
+        /// The addresses that are about to leave this node. Their clients must be migrated or told to reconnect.
+        package var departing: Set<IPAddress> = []
+        /// The node that will hold the `departing` addresses, or nil while that is unknown.
+        package var nextHolder: NodeID?
+        package var deadline = Instant.distantFuture
+    }
+}
+
+extension AddressSpreader.Conditions {
+    /// The loans sorted by address, so that their order is deterministic.
+    var sortedLoans: [(address: IPAddress, loan: AddressLoan)] {
+        loans.sorted { LendableResource($0.key) < LendableResource($1.key) }.map { ($0.key, $0.value) }
+    }
+}
+
+extension RaftCoreStatus {
+    func peer(_ node: NodeID) -> PeerStatus? { peers.first { $0.id == node } }
+
+    func isClaimed(_ address: IPAddress) -> Bool {
+        peers.contains { $0.claims.contains(LendableResource(address)) }
+    }
+
+    func isGranted(_ address: IPAddress) -> Bool {
+        peers.contains { $0.granted.contains(LendableResource(address)) }
+    }
+}

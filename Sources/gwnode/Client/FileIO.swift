@@ -1,0 +1,106 @@
+import CLinux
+import Gateway
+import Glibc
+import Posix
+
+/// Reads and writes files that the operator names, and turns system errors into messages for the command line.
+package enum FileIO {
+    /// The path argument that stands for standard input or standard output.
+    package static let standardStream = "-"
+
+    /// Reads a file, up to the maximum size of a configuration file.
+    static func read(_ path: String) throws(CommandError) -> [UInt8] {
+        try read(path, limit: JSON5Parser.Limit.bytes)
+    }
+
+    /// Reads a configuration file and substitutes its `${NAME}` references from `environment`.
+    ///
+    /// - Parameter allowsPipes: Pass false if the path comes from another file rather than from the command line.
+    static func readConfiguration(
+        _ path: String, allowsPipes: Bool = true, in environment: @escaping (String) -> String? = environmentVariable
+    ) throws(CommandError) -> [UInt8] {
+        let bytes = try read(path, limit: JSON5Parser.Limit.bytes, allowsPipes: allowsPipes)
+        do throws(ConfigurationProblems) {
+            return try EnvironmentExpander.resolve(bytes, file: name(of: path), variable: environment)
+        } catch {
+            throw CommandError(.failure, lines: error.problems.map(\.description))
+        }
+    }
+
+    /// Reads a configuration file, and throws if it is not of the expected `kind`.
+    static func readConfiguration(
+        _ path: String, as kind: ConfigurationFileKind
+    ) throws(CommandError) -> [UInt8] {
+        let bytes = try readConfiguration(path)
+        if let objection = kind.objection(to: bytes, at: name(of: path)) { throw CommandError(.failure, objection) }
+        return bytes
+    }
+
+    static func read(_ path: String, limit: Int, allowsPipes: Bool = true) throws(CommandError) -> [UInt8] {
+        let source = path == standardStream ? "/dev/stdin" : path
+        do throws(SystemError) { return try readFile(source, limit: limit, allowsPipes: allowsPipes) } catch {
+            let reason = SystemError.message(for: error.code)
+            throw CommandError(.failure, "cannot read \(name(of: path)): \(reason); \(error.cure)")
+        }
+    }
+
+    /// Returns the name to use for `path` in messages.
+    static func name(of path: String) -> String { path == standardStream ? "standard input" : path }
+
+    /// Writes `bytes` to `path`. A regular file is replaced atomically, following symbolic links. Pipes and devices are
+    /// written to directly.
+    package static func write(
+        _ bytes: [UInt8], to path: String, mode: mode_t = 0o600
+    ) throws(CommandError) {
+        do throws(SystemError) {
+            guard !isStandardOutput(path) else { return try write(bytes, into: STDOUT_FILENO, path) }
+            var status = stat()
+            guard stat(path, &status) == 0, status.st_mode & S_IFMT != S_IFREG else {
+                return try replaceFile(try target(of: path), with: bytes, mode: mode)
+            }
+            let raw = retryingOnInterrupt { open(path, O_WRONLY | O_NOCTTY | O_CLOEXEC) }
+            guard raw >= 0 else { throw SystemError("open", path) }
+            let file = FileDescriptor(owning: raw)
+            try write(bytes, into: file.raw, path)
+        } catch {
+            let reason = SystemError.message(for: error.code)
+            throw CommandError(.failure, "cannot write \(path): \(reason); \(error.cure)")
+        }
+    }
+
+    /// Returns whether `path` refers to standard output, including aliases such as `/dev/stdout`. A file that the shell
+    /// has opened for redirection must not be replaced.
+    static func isStandardOutput(_ path: String) -> Bool {
+        if path == standardStream { return true }
+        var (named, own) = (stat(), stat())
+        return stat(path, &named) == 0 && fstat(STDOUT_FILENO, &own) == 0 && named.st_dev == own.st_dev
+            && named.st_ino == own.st_ino
+    }
+
+    /// Follows symbolic links and returns the final target, which need not exist yet.
+    private static func target(of path: String) throws(SystemError) -> String {
+        var path = path
+        for _ in 0..<40 {
+            var buffer = [UInt8](repeating: 0, count: Int(PATH_MAX))
+            let count = readlink(path, &buffer, buffer.count)
+            guard count >= 0 else { return path }
+            let next = String(decoding: buffer[..<count], as: UTF8.self)
+            let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+            path = next.hasPrefix("/") ? next : folder + next
+        }
+        throw SystemError("follow", path, code: ELOOP)
+    }
+
+    private static func write(_ bytes: [UInt8], into descriptor: Int32, _ path: String) throws(SystemError) {
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { buffer in
+                retryingOnInterrupt { Glibc.write(descriptor, buffer.baseAddress!, buffer.count) }
+            }
+            guard count > 0 else { throw SystemError("write", path) }
+            rest = rest.dropFirst(count)
+        }
+    }
+}
+
+func environmentVariable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }

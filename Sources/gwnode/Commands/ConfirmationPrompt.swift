@@ -1,0 +1,20 @@
+import Glibc
+import Posix
+
+/// Asks the operator for confirmation before a command disrupts service to clients.
+enum ConfirmationPrompt {
+    /// Prompts for confirmation unless `consequences` is empty, and throws if the operator declines. Each consequence
+    /// is a sentence without its final period. Without a terminal, only a warning is printed, so that scripts keep
+    /// working.
+    static func obtain(for deed: String, _ consequences: [String], isConfirmed: Bool) throws(CommandError) {
+        guard !consequences.isEmpty, !isConfirmed else { return }
+        let text = printable(consequences.joined(separator: "; "))
+        guard isatty(STDIN_FILENO) == 1, isatty(STDERR_FILENO) == 1 else {
+            return Terminal.note("warning: \(text)")
+        }
+        Terminal.ask("\(text).\n\(printable(deed))? [y/N] ")
+        guard let answer = readLine()?.lowercased(), answer == "y" || answer == "yes" else {
+            throw CommandError(.failure, "canceled; nothing was changed")
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import Gateway
+import Posix
+
+/// The text that the demo prints once it is up: a tour of commands to paste in order, and the addresses of all
+/// processes.
+enum DemoBanner {
+    private struct TourStep {
+        var meaning: String
+        var command: String
+    }
+
+    /// Returns the demo's welcome text.
+    ///
+    /// - Parameter program: The shell command that runs this binary.
+    static func introduction(
+        _ layout: DemoLayout, _ processes: DemoProcesses, _ status: StatusDocument, program: String
+    ) -> String {
+        let address = layout.virtualAddress
+        let leader = (1...DemoLayout.nodeCount).first { UInt64($0) == status.leader } ?? 1
+        let steps = tour(layout, leader: leader, pid: processes.pid("gw\(leader)"), program).enumerated()
+        let follower = leader == 1 ? 2 : 1
+        return """
+
+            Three nodes share the virtual address \(address). gw\(leader) is the leader and holds it.
+
+            Dashboard: http://\(layout.admin(follower))/
+
+            Try this in another terminal:
+
+            \(steps.map { "  \($0 + 1). \($1.meaning)\n       \($1.command)" }.joined(separator: "\n"))
+
+            Killed processes restart after \(DemoProcesses.pause.count / 1_000_000_000) seconds.
+
+            \(places(layout, processes))
+
+            Events appear below. Press ^C to stop everything.
+
+            """
+    }
+
+    private static func tour(_ layout: DemoLayout, leader: Int, pid: Int32?, _ program: String) -> [TourStep] {
+        let ask = "curl http://\(layout.virtualAddress)/"
+        let admins = layout.admins.map(\.description).joined(separator: ",")
+        let isFoundUnasked = layout.basePort == DemoLayout.defaultBasePort
+        let preparation = TourStep(meaning: "Set the addresses of the nodes.", command: "export GWNODE_ADMIN=\(admins)")
+        return (isFoundUnasked ? [] : [preparation]) + [
+            TourStep(meaning: "Send a few requests. The backends take turns.", command: ask),
+            TourStep(meaning: "Show the nodes and the backends.", command: "\(program) status"),
+            TourStep(
+                meaning: "Kill the leader, gw\(leader). Half a second later, another node answers on the same address.",
+                command: "kill -9 \(pid ?? 0); sleep 0.5; \(ask)"),
+            TourStep(meaning: "Show what happened.", command: "\(program) events"),
+            TourStep(
+                meaning: "Drain a backend. No request is lost.",
+                command: "\(program) backend drain default \(layout.backend(1))"),
+            TourStep(
+                meaning: "Kill the leader five times and measure the failover.",
+                command: "\(program) drill --kind kill"),
+        ]
+    }
+
+    private static func places(_ layout: DemoLayout, _ processes: DemoProcesses) -> String {
+        var table = TextTable(columns: [.left, .left, .left, .left])
+        func add(_ title: String, _ address: SocketAddress, _ rest: String) {
+            let pid = processes.pid(title).map { "pid \($0)" } ?? ""
+            table.add([title, pid, "http://\(address)/", rest].map { TextTable.Cell($0) })
+        }
+        for node in 1...DemoLayout.nodeCount { add("gw\(node)", layout.proxy(node), "admin API \(layout.admin(node))") }
+        for number in 1...DemoLayout.backendCount { add("b\(number)", layout.backend(number), "sample backend") }
+        let lines = table.lines(coloured: false) + ["Logs, files and data: \(layout.directory)"]
+        return lines.map { "  \($0)" }.joined(separator: "\n")
+    }
+}

@@ -1,0 +1,92 @@
+import Gateway
+import Glibc
+import Posix
+
+/// Implements `gwnode demo`, which runs a three-node cluster with sample backends on this machine.
+enum DemoCommand {
+    private static let startLimit = Nanoseconds.seconds(15)
+    private static let pollMilliseconds: Int32 = 200
+    /// The interval between status polls once nothing has happened for `activePeriod`.
+    private static let calmPause = Nanoseconds.seconds(1)
+    private static let liveliness = Nanoseconds.seconds(3)
+
+    /// Starts the demo cluster and runs it until the user presses ^C.
+    static func start(directory: String?, basePort: UInt16) throws(CommandError) -> ExitCode {
+        do throws(DemoError) {
+            try run(directory: directory, basePort: basePort)
+            return .success
+        } catch {
+            throw CommandError(.failure, error.description)
+        }
+    }
+
+    private static func run(directory: String?, basePort: UInt16) throws(DemoError) {
+        let signals = try stopSignals()
+        if let occupied = DemoLayout.occupiedAddress(basePort: basePort) {
+            throw DemoError("\(occupied); stop that listener or choose other ports with --base-port N")
+        }
+        let isTemporary = directory == nil
+        let folder: String
+        do throws(SystemError) {
+            folder = if let directory { directory } else { try TemporaryDirectory.make("gwnode-demo") }
+        } catch {
+            throw DemoError("\(error); \(error.cure)")
+        }
+        let layout = DemoLayout(directory: folder, basePort: basePort)
+        try layout.writeFiles()
+        guard let binary = executablePath() else { throw DemoError("cannot read /proc/self/exe") }
+
+        var processes = DemoProcesses(layout: layout, binary: binary)
+        defer {
+            Terminal.write("stopping\n")
+            processes.stopAll()
+            if isTemporary { TemporaryDirectory.remove(layout.directory) }
+        }
+        try processes.startAll()
+        guard let status = try waitUntilServing(layout, &processes, signals) else { return }
+        Terminal.write(DemoBanner.introduction(layout, processes, status, program: processes.program))
+
+        let cluster = layout.client
+        var events = DemoEventReporter()
+        _ = events.lines(for: status)
+        var (lastEvent, nextLook) = (Instant.zero, Instant.zero)
+        while !signals.arrives(withinMilliseconds: pollMilliseconds) {
+            let now = Instant.now()
+            let changes = processes.ended() + processes.startMissing(at: now)
+            for line in changes { tell(line) }
+            if !changes.isEmpty { lastEvent = now }
+            let isDue = now < lastEvent + liveliness || now >= nextLook
+            guard isDue, let status = try? cluster.status(.stale) else { continue }
+            let lines = events.lines(for: status)
+            for line in lines { tell(line) }
+            if !lines.isEmpty { lastEvent = now }
+            nextLook = now + calmPause
+        }
+    }
+
+    /// Waits until all nodes are up and the virtual address has a holder. Returns nil if the user interrupts the start.
+    private static func waitUntilServing(
+        _ layout: DemoLayout, _ processes: inout DemoProcesses, _ signals: borrowing SignalDescriptor
+    ) throws(DemoError) -> StatusDocument? {
+        Terminal.write("starting three nodes and three backends in \(layout.directory)\n")
+        let deadline = Instant.now() + startLimit
+        while Instant.now() < deadline {
+            if signals.arrives(withinMilliseconds: 50) { return nil }
+            if let ended = processes.ended().first {
+                throw DemoError("\(ended); its log is in \(layout.directory)")
+            }
+            guard let status = try? layout.client.status(.stale) else { continue }
+            let isHeld = status.virtualAddresses.contains { $0.holder != nil }
+            if isHeld && status.nodes.allSatisfy(\.alive) { return status }
+        }
+        throw DemoError("the cluster did not come up within \(startLimit); see the logs in \(layout.directory)")
+    }
+
+    private static func stopSignals() throws(DemoError) -> SignalDescriptor {
+        do throws(SystemError) { return try SignalDescriptor([SIGINT, SIGTERM, SIGHUP]) } catch {
+            throw DemoError("\(error)")
+        }
+    }
+
+    private static func tell(_ line: String) { Terminal.write("\(WallTime.now())  \(line)\n") }
+}

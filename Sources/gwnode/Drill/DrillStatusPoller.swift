@@ -1,0 +1,47 @@
+import Gateway
+import Glibc
+import Posix
+import Synchronization
+
+/// Polls each node's local view of the cluster during a drill. There is one thread per node, so that a dead node does
+/// not delay the others.
+final class DrillStatusPoller: Sendable {
+    private static let pauseMilliseconds: Int32 = 2
+
+    private let sightings = Mutex<[DrillTimeline.StatusSample]>([])
+    private let isStopping = Atomic(false)
+    private let threads = Mutex<[Thread]>([])
+
+    /// Starts polling. Each client in `nodes` must contact exactly one node.
+    init(_ nodes: [ClusterClient]) throws(SystemError) {
+        for node in nodes {
+            let thread = try Thread(name: "drill-watch") { [self] in
+                while !isStopping.load(ordering: .acquiring) {
+                    watch(node)
+                    _ = poll(nil, 0, Self.pauseMilliseconds)
+                }
+            }
+            threads.withLock { $0.append(thread) }
+        }
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .releasing)
+        for thread in threads.withLock({ $0 }) { thread.join() }
+    }
+
+    /// Returns the status samples collected since the last call.
+    func take() -> [DrillTimeline.StatusSample] {
+        sightings.withLock { sightings in
+            defer { sightings = [] }
+            return sightings
+        }
+    }
+
+    private func watch(_ node: ClusterClient) {
+        guard let status = try? node.status(.stale) else { return }
+        let sighting = DrillTimeline.StatusSample(
+            at: Instant.now(), term: status.term, leader: status.leader, holders: status.virtualAddresses.map(\.holder))
+        sightings.withLock { $0.append(sighting) }
+    }
+}

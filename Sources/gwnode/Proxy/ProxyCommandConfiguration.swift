@@ -1,0 +1,69 @@
+import Gateway
+import Posix
+
+/// The settings of `gwnode proxy`, and the equivalent node file and gateway file.
+package struct ProxyCommandConfiguration: Sendable {
+    /// The address to listen on. An unspecified IP address means all addresses of this machine.
+    package var listen: SocketAddress
+    package var backends: [HostPort]
+    package var admin: SocketAddress
+    package var raft: SocketAddress
+
+    package init(listen: SocketAddress, backends: [HostPort], admin: SocketAddress, raft: SocketAddress) {
+        self.listen = listen
+        self.backends = backends
+        self.admin = admin
+        self.raft = raft
+    }
+
+    /// The address at which a client on this machine reaches the proxy.
+    package var client: SocketAddress {
+        listen.ip.isUnspecified ? SocketAddress(ip: IPAddress(v4: 0x7f00_0001), port: listen.port) : listen
+    }
+
+    /// The names of the two configuration files, which are written to the same directory.
+    package static let (nodeName, gatewayName) = ("node.json5", "gateway.json5")
+
+    package var nodeFile: String {
+        let own = listen.ip.isUnspecified ? "" : "\n    listen: { web: \"\(listen)\" },"
+        return """
+            // This machine: its name, its addresses and its data. Start it with `gwnode run --config \(Self.nodeName)`.
+            {
+                cluster: "proxy",
+                node: { id: 1, name: "gw1" },
+                dataDirectory: "data",\(own)
+
+                // The dashboard and the admin API. `gwnode status` connects here.
+                admin: "\(admin)",
+
+                // A single node. A cluster of three survives the failure of one: give each machine a file like this with its
+                // own `node`, and list all three peers in each file, with addresses that the others can reach.
+                peers: [{ id: 1, name: "gw1", raft: "\(raft)", admin: "\(admin)" }],
+
+                // Used at the first start. Later, apply changes with `gwnode config apply \(Self.gatewayName)`.
+                gatewayFile: "\(Self.gatewayName)",
+            }
+
+            """
+    }
+
+    package var gatewayFile: String {
+        let list = backends.map { "                { address: \"\($0)\" }," }.joined(separator: "\n")
+        return """
+            // Listeners, routes and backends, the same for all nodes of a cluster. `gwnode reference` lists all keys.
+            {
+                listeners: [{ name: "web", port: \(listen.port) }],
+                routes: [{ path: "/", upstream: "app" }],
+                upstreams: [
+                    {
+                        name: "app",
+                        backends: [
+            \(list)
+                        ],
+                    },
+                ],
+            }
+
+            """
+    }
+}

@@ -1,0 +1,61 @@
+import Posix
+import TLS
+
+/// Caches values loaded from certificate and key files, and reloads them when the files change. If changed files are
+/// unusable, the last good value stays in use.
+///
+/// Each source names its files and has its own entry. One source never falls back to the value of another, so a
+/// stricter configuration with unusable files does not leave a laxer one in effect.
+struct CertificateFileCache<Source: Hashable, Value> {
+    struct Entry {
+        /// The fingerprints of the files at the last load, whether or not it succeeded.
+        fileprivate var fingerprints: [FileFingerprint]
+        /// The value from the last successful load, or nil if no load has succeeded yet.
+        fileprivate(set) var made: Value?
+        /// The error of the last load, or nil if the current files are usable.
+        fileprivate(set) var problem: TLSError?
+    }
+
+    private static var refreshPause: Nanoseconds { .seconds(1) }
+
+    private(set) var entries: [Source: Entry] = [:]
+    private var refreshesAt = Instant.zero
+    private let paths: (Source) -> [String]
+    private let read: (Source) throws(TLSError) -> Value
+
+    /// - Parameters:
+    ///   - paths: Returns the paths of the files that a source names.
+    ///   - read: Loads and validates the files of a source.
+    init(paths: @escaping (Source) -> [String], read: @escaping (Source) throws(TLSError) -> Value) {
+        self.paths = paths
+        self.read = read
+    }
+
+    /// Loads the sources that are new, and evicts the entries that are not in `sources`.
+    mutating func adopt(_ wanted: Set<Source>) {
+        entries = entries.filter { wanted.contains($0.key) }
+        for source in wanted where entries[source] == nil { load(source) }
+    }
+
+    /// Reloads the files that have changed, checking at most once per second. Returns whether any had changed.
+    mutating func refresh() -> Bool {
+        guard Instant.now() >= refreshesAt else { return false }
+        refreshesAt = .now() + Self.refreshPause
+        let changed = entries.filter { $0.value.fingerprints != fingerprints(of: $0.key) }
+        for source in changed.keys { load(source) }
+        return !changed.isEmpty
+    }
+
+    /// Reloads all files, whether or not they have changed.
+    mutating func reload() {
+        for source in entries.keys { load(source) }
+    }
+
+    private mutating func load(_ source: Source) {
+        var entry = Entry(fingerprints: fingerprints(of: source), made: entries[source]?.made)
+        do throws(TLSError) { entry.made = try read(source) } catch { entry.problem = error }
+        entries[source] = entry
+    }
+
+    private func fingerprints(of source: Source) -> [FileFingerprint] { paths(source).map(FileFingerprint.init) }
+}

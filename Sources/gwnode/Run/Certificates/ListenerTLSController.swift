@@ -1,0 +1,175 @@
+import Gateway
+import Posix
+import TLS
+
+/// Manages the listeners' TLS certificates, and reloads them when the configuration or a file changes. Certificates
+/// fail independently: an unusable one does not affect the others, and its last good version stays in use. A TLS
+/// listener without any certificate is closed. Confined to the control thread.
+final class ListenerTLSController {
+    private typealias KeyPair = TLSServerSettings.CertificateFiles
+
+    private let node: NodeConfiguration
+    private let publish: (ListenerSettingsMap) -> Void
+    private let tickets = SessionTicketKeyRing()
+    private var keyring = TicketKeyring()
+    private var listeners: [Listener] = []
+    /// The host names for which the cluster obtains ACME certificates, by listener name.
+    private var managedNames: [String: [String]] = [:]
+    /// The usable ACME certificates, by host name. Each certificate has exactly one name.
+    private var managed: [String: ServerCertificate] = [:]
+    private var challenge: ACMEChallengeCertificate?
+    private var certificates = CertificateFileCache<KeyPair, ServerCertificate>(
+        paths: { [$0.certificate, $0.key] },
+        read: { files throws(TLSError) in try ServerCertificate(files) })
+    private var authorities = CertificateFileCache<String, ClientCABundle>(
+        paths: { [$0] }, read: { path throws(TLSError) in try ClientCABundle(path) })
+    /// The TLS state by listener name. A listener that cannot serve TLS has no entry.
+    private var secured: [String: ListenerTLSState] = [:]
+    /// The listener settings that were last published to the workers.
+    private(set) var plan = ListenerSettingsMap()
+
+    init(node: NodeConfiguration, publish: @escaping (ListenerSettingsMap) -> Void) {
+        self.node = node
+        self.publish = publish
+    }
+
+    func adopt(_ gateway: GatewayConfiguration) {
+        listeners = gateway.listeners
+        managedNames = Dictionary(
+            uniqueKeysWithValues: listeners.compactMap { listener in
+                listener.tls?.acme.map { (listener.name, gateway.names(of: listener, $0)) }
+            })
+        let settings = listeners.compactMap(\.tls?.settings)
+        certificates.adopt(Set(settings.flatMap(\.certificates)))
+        authorities.adopt(Set(settings.compactMap(\.clientCertificates?.authority)))
+        secure()
+    }
+
+    /// Applies the cluster's ACME certificates and the certificate for a pending TLS-ALPN-01 challenge.
+    func adopt(_ store: ManagedCertificateStore) {
+        (managed, challenge) = (store.usable, store.challenge)
+        secure()
+    }
+
+    /// Applies the cluster's session ticket keys. An empty keyring is ignored.
+    func adopt(_ keyring: TicketKeyring) {
+        guard keyring != self.keyring, !keyring.entries.isEmpty else { return }
+        self.keyring = keyring
+        tickets.set(keyring.entries.map(\.key))
+        Log.info("tls: rotated the session ticket key")
+    }
+
+    /// Reloads the certificate files that have changed. Returns whether any had changed.
+    func refresh() -> Bool {
+        let haveChanged = [certificates.refresh(), authorities.refresh()].contains(true)
+        if haveChanged { secure() }
+        return haveChanged
+    }
+
+    func reload() {
+        certificates.reload()
+        authorities.reload()
+        secure()
+    }
+
+    private func secure() {
+        let former = secured
+        let usable = certificates.entries.compactMapValues(\.made)
+        secured = [:]
+        for listener in listeners {
+            guard var settings = listener.tls?.settings else { continue }
+            settings.speaksHTTP2 = listener.speaksHTTP2
+            secured[listener.name] = ListenerTLSState(
+                listener.name, settings, certificates: usable,
+                managed: managedNames[listener.name]?.compactMap { managed[$0] },
+                challenge: listener.tls?.acme == nil ? nil : challenge,
+                clients: settings.clientCertificates.flatMap { authorities.entries[$0.authority]?.made },
+                former: former[listener.name], tickets: tickets)
+        }
+        plan = makePlan()
+        publish(plan)
+    }
+
+    private func makePlan() -> ListenerSettingsMap {
+        let ports = Dictionary(uniqueKeysWithValues: listeners.map { ($0.name, $0.port) })
+        var plan = ListenerSettingsMap()
+        for listener in listeners {
+            let settings = settings(of: listener, ports)
+            plan.set(settings, port: listener.port)
+            if let own = node.listen[listener.name] { plan.set(settings, at: own) }
+        }
+        return plan
+    }
+
+    private func settings(of listener: Listener, _ ports: [String: UInt16]) -> ListenerSettings? {
+        if let target = listener.redirectTo {
+            return ListenerSettings(
+                name: listener.name, redirectPort: ports[target] ?? 0, proxies: listener.proxies)
+        }
+        guard let tls = listener.tls else {
+            return ListenerSettings(
+                name: listener.name, proxies: listener.proxies, takesHTTP2: listener.speaksHTTP2)
+        }
+        guard let server = secured[listener.name]?.server else { return nil }
+        return ListenerSettings(
+            name: listener.name, server: server, addedFields: tls.strictTransport?.line ?? "", proxies: listener.proxies
+        )
+    }
+
+    // MARK: Problem reporting
+
+    /// The expiry times of the listener certificates and client CAs in use.
+    var ends: [CertificateExpiry] {
+        secured.values.flatMap { $0.certificates.map(\.end) + [$0.clients?.end].compactMap(\.self) }
+    }
+
+    /// Returns the problems with the listeners' certificates: unusable files, and certificates that expire soon.
+    func problems(at now: Int) -> [CertificateProblem] {
+        listeners.flatMap { listener -> [CertificateProblem] in
+            guard let settings = listener.tls?.settings else { return [] }
+            let (name, served) = ("listener \(listener.name)", secured[listener.name])
+            let unusable = settings.certificates.map { problem($0, of: name, served) }
+            let ending = (served?.certificates ?? []).filter { $0.files != nil }.map {
+                CertificateProblem(name, $0.end, at: now, effect: "clients refuse expired certificates")
+            }
+            let clients = [
+                settings.clientCertificates.flatMap { problem($0, of: name) },
+                served?.clients.flatMap {
+                    CertificateProblem(
+                        name, $0.end, at: now, effect: "client certificates are refused once it has expired")
+                },
+            ]
+            return (unusable + ending + clients).compactMap(\.self)
+        }
+    }
+
+    private func problem(_ files: KeyPair, of listener: String, _ served: ListenerTLSState?) -> CertificateProblem? {
+        guard let entry = certificates.entries[files], let failure = entry.problem else { return nil }
+        let isBridged = entry.made != nil || served?.bridged.contains(files) == true
+        let (severity, effect): (Problem.Severity, String) =
+            if served == nil {
+                (.outage, "this node does not serve this listener")
+            } else if isBridged {
+                (.warning, "the previous one stays in use until the node restarts")
+            } else {
+                (.degraded, "clients that ask for its names get another certificate")
+            }
+        return CertificateProblem(
+            listener, "the certificate \(files.certificate)", failure, severity, effect: effect, isBridged: isBridged)
+    }
+
+    private func problem(
+        _ clients: TLSServerSettings.ClientCertificates, of listener: String
+    ) -> CertificateProblem? {
+        guard let entry = authorities.entries[clients.authority], let failure = entry.problem else { return nil }
+        let (severity, effect): (Problem.Severity, String) =
+            switch (entry.made, clients.mode) {
+            case (.some, _): (.warning, "the previous one stays in use until the node restarts")
+            case (nil, .optional): (.degraded, "clients are not asked for a certificate")
+            case (nil, .required): (.outage, "this node does not serve this listener")
+            }
+        return CertificateProblem(
+            listener, "the client CA \(clients.authority)", failure, severity, effect: effect,
+            isBridged: entry.made != nil)
+    }
+}

@@ -1,0 +1,192 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+import TLS
+
+/// The state behind this node's routing tables: the parsed configuration, the local health verdicts, and the runtime
+/// counters. The control thread updates it, and the admin API reads it.
+final class DataPlaneState: Sendable {
+    struct Storage: ~Copyable {
+        var configuration: GatewayConfiguration?
+        /// The TLS contexts for connections to backends.
+        var securities = BackendSecurityTable.none
+        var consumers = ConsumerDirectory.none
+        var cacheNodes = CachePeers.none
+        /// Descriptions of this node's unusable certificate and key files, for the operator.
+        var problems: [String] = []
+        /// The first file problem that this process works around by using the file's previous contents. A new process
+        /// could not do that, so this blocks upgrades.
+        var bridged: String?
+        /// The time of the last forced reload of all certificate files.
+        var certificatesReadAt = Instant.zero
+        var certificateEnds: [CertificateExpiry] = []
+        /// The listener settings that the workers currently use.
+        var settings = ListenerSettingsMap()
+        /// The verdicts of this node's own health checks.
+        var verdicts: [BackendKey: HealthVerdict] = [:]
+        var registry: RuntimeRegistry
+        var generation: UInt64 = 0
+        /// The backend availability from which the newest routing table was built.
+        var availability = BackendAvailability()
+        /// The runtime counters of the backends in the newest routing table, in configuration order.
+        var runtimes: [(backend: BackendKey, counts: BackendRuntime)] = []
+    }
+
+    private let state: Mutex<Storage>
+
+    /// The I/O engine that the workers use. It is already resolved, so never `auto`.
+    let engine: EngineKind
+    /// The additional state that this node sends to its peers alongside its report.
+    let supplement = LocalReportExtension(pid: getpid())
+
+    /// - Parameter firstStep: The position at which this node's round robin starts.
+    init(firstStep: Int, workers: Int, engine: EngineKind) {
+        self.engine = engine
+        state = Mutex(Storage(registry: RuntimeRegistry(firstStep: firstStep, workers: workers)))
+    }
+
+    func withState<Result: Sendable>(_ body: (inout Storage) -> Result) -> Result { state.withLock { body(&$0) } }
+
+    var configuration: GatewayConfiguration? { state.withLock { $0.configuration } }
+
+    /// Descriptions of this node's unusable certificate and key files.
+    var problems: [String] { state.withLock { $0.problems } }
+
+    var certificateEnds: [CertificateExpiry] { state.withLock { $0.certificateEnds } }
+
+    /// The number of in-flight requests from this node to each backend. Idle backends are omitted.
+    var activeRequests: [BackendKey: Int] {
+        state.withLock { state in
+            var counts: [BackendKey: Int] = [:]
+            // There may be thousands of backends, most of them idle, so copy only the keys of the active ones.
+            for index in state.runtimes.indices {
+                let count = state.runtimes[index].counts.counters.pointee.activeRequests.load(ordering: .relaxed)
+                if count > 0 { counts[state.runtimes[index].backend] = count }
+            }
+            return counts
+        }
+    }
+
+    /// Clears a backend's passive health failures, because an active health check has succeeded.
+    func readmit(_ backend: BackendKey) {
+        state.withLock { $0.registry.runtime(backend)?.counters.pointee.readmit() }
+    }
+
+    /// Returns this node's own health verdict and passive health state for each backend.
+    func localBackends(at now: Instant) -> [BackendKey: StatusSources.LocalBackend] {
+        state.withLock { state in
+            var backends: [BackendKey: StatusSources.LocalBackend] = [:]
+            for key in state.configuration?.backendKeys ?? [] {
+                backends[key] = StatusSources.LocalBackend(
+                    verdict: state.verdicts[key] ?? .unknown, avoidance: state.registry.avoidance(key, at: now))
+            }
+            return backends
+        }
+    }
+
+    /// Returns the backends that outlier detection has ejected on this node.
+    func ejectedBackends(at now: Instant) -> [BackendKey] {
+        state.withLock { state in
+            state.runtimes.indices
+                .filter { state.runtimes[$0].counts.counters.pointee.ejectionEnd() > now }
+                .map { state.runtimes[$0].backend }
+        }
+    }
+
+    /// The request queues on this node, by upstream.
+    var queues: [UpstreamQueueStatus] {
+        state.withLock { state in
+            (state.configuration?.upstreams ?? []).compactMap { state.registry.queue(of: $0) }
+        }
+    }
+
+    func backendCounts(at now: Instant) -> [BackendKey: NodeMetrics.BackendStats] {
+        state.withLock { state in
+            var counts: [BackendKey: NodeMetrics.BackendStats] = [:]
+            for key in state.configuration?.backendKeys ?? [] {
+                guard let runtime = state.registry.runtime(key) else { continue }
+                counts[key] = NodeMetrics.BackendStats(runtime, at: now)
+            }
+            return counts
+        }
+    }
+
+    /// This node's statistics for each upstream, in configuration order.
+    var upstreamMeasures: [(name: String, measures: UpstreamStats)] {
+        state.withLock { state in
+            (state.configuration?.upstreams ?? []).compactMap { upstream in
+                state.registry.measures(upstream: upstream.name).map { (upstream.name, $0) }
+            }
+        }
+    }
+
+    /// This node's statistics for each route, in configuration order.
+    var routeMeasures: [(label: String, measures: RouteStats)] {
+        state.withLock { state in
+            (state.configuration?.routes ?? []).compactMap { route in
+                let label = route.label
+                return state.registry.measures(route: label).map { (label, $0) }
+            }
+        }
+    }
+
+    /// The number of requests that each rate limit has refused on this node, or would have refused in dry-run mode.
+    var limitRefusals: [(limit: RateLimit, refused: UInt64)] {
+        state.withLock { state in
+            (state.configuration?.rateLimits ?? []).map { ($0, state.registry.refusals(limit: $0.name)) }
+        }
+    }
+
+    /// Returns a routing table without routes, for workers that start before there is a configuration.
+    func emptyTable() -> RoutingTable {
+        state.withLock { state in
+            RoutingTable(
+                GatewayConfiguration(listeners: [], routes: [], upstreams: []), generation: state.generation,
+                registry: &state.registry, oldestAdopted: 0
+            ) { _ in false }
+        }
+    }
+
+    /// Builds a new routing table if the configuration or the set of usable backends has changed. Returns nil
+    /// otherwise.
+    func nextTable(
+        records: [BackendKey: BackendRecord], hasQuorum: Bool, configurationHasChanged: Bool, oldestAdopted: UInt64
+    ) -> RoutingTable? {
+        state.withLock { state -> RoutingTable? in
+            guard let configuration = state.configuration else { return nil }
+            let availability = BackendAvailability(
+                configuration, records, own: state.verdicts, hasQuorum: hasQuorum)
+            for change in availability.changes(since: state.availability) { Self.say(change.standing, change.backend) }
+            let isSame = availability.usable == state.availability.usable
+            state.availability = availability
+            guard configurationHasChanged || !isSame else { return nil }
+            state.generation += 1
+            let table = RoutingTable(
+                configuration, generation: state.generation, registry: &state.registry, oldestAdopted: oldestAdopted,
+                securities: state.securities, doubted: availability.doubted, consumers: state.consumers,
+                cacheNodes: state.cacheNodes, isUsable: availability.usable.contains)
+            state.runtimes = configuration.backendKeys.compactMap { backend in
+                state.registry.runtime(backend).map { (backend, $0) }
+            }
+            return table
+        }
+    }
+
+    private static func say(_ standing: BackendAvailability.Usability, _ backend: BackendKey) {
+        let (upstream, address) = (LogField.upstream(backend.upstream), LogField.address("\(backend.address)"))
+        switch standing {
+        case .takesRequests:
+            Log.info("health: \(backend) is up again", [.event("backend-recovered"), upstream, address])
+        case .lastResort(let objection):
+            Log.warning(
+                "health: using \(backend) although it is \(objection): its upstream has no better backend",
+                [.event("backend-doubtful"), upstream, address, .reason("\(objection)")])
+        case .takesNone(let objection):
+            Log.warning(
+                "health: \(backend) gets no requests: \(objection)",
+                [.event("backend-lost"), upstream, address, .reason("\(objection)")])
+        }
+    }
+}

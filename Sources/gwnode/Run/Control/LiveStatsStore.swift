@@ -1,0 +1,82 @@
+import Gateway
+import Posix
+import Synchronization
+
+/// Stores this node's traffic statistics for the last second and the cluster's for the last five minutes. The control
+/// thread writes them, and any thread may read them.
+final class LiveStatsStore: Sendable {
+    private struct State {
+        var sampler = TrafficSampler()
+        var routeSampler = RouteTrafficSampler()
+        var sample: TrafficSample?
+        /// True until `sample` has been taken for a report to the other nodes.
+        var isUntold = false
+        var document: LiveDocument?
+        var history: [LiveDocument.Point] = []
+        var nextSample = Instant.zero
+        var nextJudgement = Instant.zero
+    }
+
+    private static let interval = Nanoseconds.seconds(1)
+    /// The interval between problem checks while nothing changes. These checks only catch problems that arise from the
+    /// passage of time.
+    private static let judgementPause = Nanoseconds.seconds(30)
+    /// Five minutes of history, at one point per second.
+    private static let historyPoints = 300
+    private let state = Mutex(State())
+
+    var sample: TrafficSample? { state.withLock { $0.sample } }
+    /// The cluster's latest live statistics, or nil before the first sample.
+    var document: LiveDocument? { state.withLock { $0.document } }
+    var history: [LiveDocument.Point] { state.withLock { $0.history } }
+    var nextDeadline: Instant { state.withLock { $0.nextSample } }
+
+    /// Returns the newest sample, or nil if that sample has already been taken.
+    func takeSample() -> TrafficSample? {
+        state.withLock { state in
+            defer { state.isUntold = false }
+            return state.isUntold ? state.sample : nil
+        }
+    }
+
+    /// Samples the proxy's counters and schedules the next sample. Returns true if there is a new sample.
+    func update(_ proxy: ProxyStatistics, _ upstreams: [(name: String, measures: UpstreamStats)]) -> Bool {
+        let now = Instant.now()
+        return state.withLock { state in
+            // Keep a fixed cadence, but do not catch up on samples that were missed while the thread was stalled.
+            state.nextSample = max(state.nextSample, now - Self.interval) + Self.interval
+            guard let sample = state.sampler.sample(proxy, upstreams, at: now) else { return false }
+            state.sample = sample
+            state.isUntold = true
+            return true
+        }
+    }
+
+    /// Returns the traffic of the busiest routes, or nil if there is nothing new to report.
+    func sampleRoutes(
+        _ proxy: ProxyStatistics, _ measures: () -> [(label: String, measures: RouteStats)]
+    ) -> RouteTrafficSample? {
+        state.withLock { $0.routeSampler.sample(proxy, measures, at: .now()) }
+    }
+
+    func noteNews() { state.withLock { $0.nextJudgement = .zero } }
+
+    /// Returns true if a problem check is due, which is after a change and periodically, and schedules the next check.
+    func beginsJudgement() -> Bool {
+        let now = Instant.now()
+        return state.withLock { state in
+            guard now >= state.nextJudgement else { return false }
+            state.nextJudgement = now + Self.judgementPause
+            return true
+        }
+    }
+
+    /// Stores the cluster's current statistics and appends them to the history.
+    func note(_ document: LiveDocument) {
+        state.withLock { state in
+            state.document = document
+            if state.history.count == Self.historyPoints { state.history.removeFirst() }
+            state.history.append(document.point)
+        }
+    }
+}

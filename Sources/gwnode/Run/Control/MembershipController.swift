@@ -1,0 +1,134 @@
+import Gateway
+import Posix
+import Raft
+import Synchronization
+
+/// Reconciles the peers' addresses with the replicated member records. On the leader, it also reconciles Raft's
+/// membership with the roles that the operator has requested. Confined to the control thread.
+///
+/// The next step is derived from the current view each time, so a step that failed or was lost is retried.
+final class MembershipController {
+    private let node: NodeConfiguration
+    private let view: SharedClusterView
+    private let raft: RaftNode<ClusterHost>
+    private let mover: AddressMover
+    /// Receives the resolved Raft addresses of the other nodes.
+    private let setPeers: ([SocketAddress]) -> Void
+    private let lastKnown: LastKnownMembers
+    private var remembered: [PeerAddress]
+    private var known: MemberDirectory?
+    private let isStepUnderWay = MembershipStepFlag()
+
+    private var nextHandover = Instant.zero
+
+    private static let forgetTimeout = Nanoseconds.seconds(2)
+    /// The minimum interval between handovers, so that repeated moves do not further destabilize a cluster with
+    /// flapping nodes.
+    private static let handoverPause = Nanoseconds.seconds(3)
+    /// A peer that has responded within this time counts as able to lead.
+    private static let silenceLimit = Nanoseconds.seconds(1)
+
+    init(
+        node: NodeConfiguration, view: SharedClusterView, raft: RaftNode<ClusterHost>, mover: AddressMover,
+        setPeers: @escaping ([SocketAddress]) -> Void
+    ) {
+        self.node = node
+        self.view = view
+        self.raft = raft
+        self.mover = mover
+        self.setPeers = setPeers
+        lastKnown = LastKnownMembers(dataDirectory: node.dataDirectory)
+        remembered = lastKnown.load()
+    }
+
+    /// Performs the next reconciliation step, if there is one. Call after every event and periodically.
+    func update(_ eligibility: LeaderEligibility) {
+        guard let view = view.current else { return }
+        let directory = MemberDirectory(of: view, node)
+        if directory != known {
+            known = directory
+            raft.connect(to: addressBook(of: directory, view), removed: directory.removed)
+        }
+        if let status = raft.status { setPeers(status.peers.compactMap(\.resolved)) }
+        guard !isStepUnderWay.isSet else { return }
+        let now = Instant.now()
+        let answering = view.raft.peers.filter { now - $0.lastContact < Self.silenceLimit }.map(\.id)
+        let able = Set(view.connected).intersection(answering)
+        if let step = MembershipStep.next(for: view.state, leader: view.raft, able: able, eligibility: eligibility) {
+            carryOut(step, at: now)
+        }
+    }
+
+    /// Returns the peers' addresses. Addresses saved before a restart fill in for members whose records are not
+    /// committed yet, because after a restart of all nodes those members may be needed for a majority.
+    private func addressBook(of directory: MemberDirectory, _ view: ClusterView) -> [PeerAddress] {
+        var book = directory.addressBook(without: node.node.id)
+        let missing = Set(view.raft.membership.everyone).subtracting(book.map(\.id))
+        book += remembered.filter { missing.contains($0.id) }
+        if !view.state.members.isEmpty, book != remembered {
+            lastKnown.save(book)
+            remembered = book
+        }
+        return book
+    }
+
+    private func carryOut(_ step: MembershipStep, at now: Instant) {
+        if case .handOver = step {
+            guard now >= nextHandover else { return }
+            nextHandover = now + Self.handoverPause
+        }
+        let flag = isStepUnderWay
+        flag.set(true)
+        switch step {
+        case .change(let change):
+            raft.changeMembership(change) { refusal in
+                flag.set(false)
+                note(change, refusal)
+            }
+        case .handOver(let nextLeader):
+            Log.info("members: this node is drained or being removed; asking node \(nextLeader) to lead")
+            mover.handOver(to: nextLeader) { flag.set(false) }
+        case .forget(let nodes):
+            raft.propose(ClusterCommand.forgetMembers(nodes, at: .now()).encoded(), timeout: Self.forgetTimeout) { _ in
+                flag.set(false)
+            }
+        }
+    }
+}
+
+/// Logs the outcome of a membership change. A refusal is logged only at debug level, because the change is retried for
+/// as long as it is needed.
+private func note(_ change: MembershipChange, _ refusal: MembershipChangeError?) {
+    if let refusal { return Log.debug("members: \(change) must wait: \(refusal)") }
+    switch change {
+    case .addLearner(let node):
+        Log.info("members: adding node \(node) as a learner", [.event("member-added"), .node(node.number)])
+    case .addVoter(let node):
+        Log.info(
+            "members: adding node \(node); it becomes a voter once it has caught up",
+            [.event("member-added"), .node(node.number)])
+    case .promote(let node):
+        Log.info("members: promoting learner \(node) to voter", [.event("member-promoted"), .node(node.number)])
+    case .remove(let node):
+        Log.info("members: removing node \(node)", [.event("member-removed"), .node(node.number)])
+    }
+}
+
+/// Marks a membership step as in flight. The control thread sets the flag, and the thread that completes the step
+/// clears it.
+private final class MembershipStepFlag: Sendable {
+    private let flag = Atomic(false)
+
+    var isSet: Bool { flag.load(ordering: .acquiring) }
+    func set(_ value: Bool) { flag.store(value, ordering: .releasing) }
+}
+
+extension MemberDirectory {
+    /// Builds the member directory from the cluster view, or from the node file alone if there is no view yet.
+    init(of view: ClusterView?, _ node: NodeConfiguration) {
+        let nobody = Membership(voters: [])
+        self.init(
+            node: node, state: view?.state ?? ClusterState(), membership: view?.raft.membership ?? nobody,
+            committed: view?.raft.committedMembership ?? nobody)
+    }
+}

@@ -1,0 +1,225 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+import TLS
+
+/// Makes the proposals that this node originates without an operator: its health verdicts, its member record, its
+/// leadership, the holder of the virtual addresses, and the first configuration. Confined to the control thread.
+///
+/// Each kind has at most one proposal in flight. Proposals are derived from the current view each time, so a lost
+/// proposal is retried and an applied one is not.
+final class ProposalController {
+    enum Kind: Int, CaseIterable, Sendable {
+        case member, leader, virtualAddresses, level, seed, forget, expire, ticketKey, stickySecret, names, issuerKeys
+    }
+
+    private static let timeout = Nanoseconds.seconds(2)
+    private static let supplementInterval = Nanoseconds.seconds(2)
+
+    private let node: NodeConfiguration
+    private let view: SharedClusterView
+    private let serving: DataPlaneState
+    private let seed: SeedConfiguration?
+    private let propose: (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void
+    private let takeSample: () -> TrafficSample?
+    private let publishInfo: ([UInt8]) -> Void
+    private let send: (_ note: [UInt8], _ node: NodeID) -> Void
+    private let membersBelow: (FeatureLevel) -> [String]
+    private let names: DNSController
+    private let issuerKeys: IssuerKeyController
+    private let pending = InFlightProposalKinds()
+    private var reporter: HealthReporter
+    /// The applied log index of the state that `reporter` last saw.
+    private var applied: LogIndex?
+    private var reportPace = NodeReportScheduler()
+    private var reportedSupplement: (facts: ReportExtension, openedConnections: UInt64)?
+    private var nextSupplement = Instant.zero
+    private var absences = AbsentNodeTracker()
+    private var leases = RegistrationLeases()
+    private let renewals: SharedRegistrationRenewals
+
+    init(
+        node: NodeConfiguration, view: SharedClusterView, serving: DataPlaneState, seed: SeedConfiguration?,
+        renewals: SharedRegistrationRenewals, names: DNSController, issuerKeys: IssuerKeyController,
+        propose: @escaping (ClusterCommand, Nanoseconds, @escaping @Sendable () -> Void) -> Void,
+        takeSample: @escaping () -> TrafficSample?, publishInfo: @escaping ([UInt8]) -> Void,
+        send: @escaping (_ note: [UInt8], _ node: NodeID) -> Void, membersBelow: @escaping (FeatureLevel) -> [String]
+    ) {
+        self.node = node
+        self.view = view
+        self.serving = serving
+        self.seed = seed
+        self.renewals = renewals
+        self.names = names
+        self.issuerKeys = issuerKeys
+        self.propose = propose
+        self.takeSample = takeSample
+        self.publishInfo = publishInfo
+        self.send = send
+        self.membersBelow = membersBelow
+        reporter = HealthReporter(node: node.node.id)
+    }
+
+    /// The deadline for the next call to `update`.
+    var nextDeadline: Instant { min(reporter.nextDeadline, names.nextDeadline) }
+
+    func replaceBackends(of configuration: GatewayConfiguration) { reporter.replaceBackends(of: configuration) }
+
+    func observe(_ verdict: HealthVerdict, on backend: BackendKey) {
+        reporter.observe(verdict, on: backend, at: .now())
+    }
+
+    /// Sends this node's reports and makes the proposals that are due. Call after every event and periodically.
+    func update() {
+        guard let view = view.current else { return }
+        publishReport(view, at: .now())
+        publishSupplement(view, at: .now())
+        let others = MemberDirectory(of: view, node).members.map(\.id).filter { $0 != node.node.id }
+        absences.look(at: others, present: view.connected, now: .now())
+        countLeases(view, at: .now())
+        reporter.isHeard = view.raft.hasQuorum && view.raft.leader != nil
+        guard reporter.isHeard else { return }
+        for kind in Kind.allCases where !pending.contains(kind) {
+            guard let command = command(kind, view) else { continue }
+            pending.insert(kind)
+            let pending = pending
+            propose(command, ProposalController.timeout) { pending.remove(kind) }
+        }
+        if view.raft.applied != applied { reporter.stateHasChanged = true }
+        applied = view.raft.applied
+        // Health reports need no in-flight tracking here, because the reporter itself waits before it repeats a report.
+        if let report = reporter.report(comparedWith: view.state, at: .now(), stamp: .now()) {
+            propose(.reportHealth(report), ProposalController.timeout) {}
+        }
+    }
+
+    private func publishReport(_ view: ClusterView, at now: Instant) {
+        if view.connected.isEmpty { return }
+        guard reportPace.isDue(NodeRole(view.raft.role), view.raft.term, view.heldAddresses, at: now) else { return }
+        let report = NodeReport(
+            of: view, serving: serving, renewals: renewals.serials(at: now), sample: takeSample())
+        if reportPace.takes(report, at: now) { publishInfo(report.encoded()) }
+    }
+
+    /// Sends the report extension to all connected peers: immediately if it has changed or a peer has reconnected, and
+    /// periodically because messages can be lost.
+    private func publishSupplement(_ view: ClusterView, at now: Instant) {
+        let facts = serving.supplement.current
+        let opened = view.openedConnections
+        let isNews = reportedSupplement.map { $0.facts != facts || $0.openedConnections != opened } ?? true
+        guard isNews || now >= nextSupplement else { return }
+        reportedSupplement = (facts, opened)
+        nextSupplement = now + ProposalController.supplementInterval
+        let note = facts.encoded()
+        for listener in view.connected { send(note, listener) }
+    }
+
+    private func command(_ kind: Kind, _ view: ClusterView) -> ClusterCommand? {
+        let isLeader = view.raft.role == .leader
+        switch kind {
+        case .member: return describeMember(view)
+        case .leader: return isLeader ? leaderElected(view) : nil
+        case .virtualAddresses: return virtualAddressesMoved(view)
+        case .level: return isLeader ? raiseLevel(view.state) : nil
+        case .seed: return isLeader && isSeedDue(view.state) ? seed?.command : nil
+        case .expire: return isLeader ? expireRegistrations() : nil
+        case .ticketKey: return isLeader ? rotateTicketKeys(view) : nil
+        case .stickySecret: return isLeader ? makeStickySecret(view.state) : nil
+        case .names: return isLeader ? names.command(view) : nil
+        case .issuerKeys: return isLeader ? issuerKeys.command(view.state) : nil
+        case .forget: return isLeader ? forgetReportsOfTheAbsent(view) : nil
+        }
+    }
+
+    private func describeMember(_ view: ClusterView) -> ClusterCommand? {
+        guard let peer = node.ownPeer, view.state.aims[node.node.id] != .removed else { return nil }
+        let record = MemberRecord(
+            id: node.node.id, name: node.node.name, raft: peer.raft.description, admin: peer.admin.description,
+            version: gwnodeVersion)
+        return view.state.members[record.id] == record ? nil : .describeMember(record, at: .now())
+    }
+
+    private func leaderElected(_ view: ClusterView) -> ClusterCommand? {
+        let known = view.state.leader?.term ?? .zero
+        guard known < view.raft.term else { return nil }
+        return .leaderElected(LeaderRecord(node: node.node.id, term: view.raft.term, at: .now()))
+    }
+
+    private func virtualAddressesMoved(_ view: ClusterView) -> ClusterCommand? {
+        guard view.raft.role == .leader else { return nil }
+        let holder = view.heldAddresses.isEmpty ? nil : node.node.id
+        let known = view.state.virtualAddressHolder
+        if holder == nil && known?.term != view.raft.term { return nil }
+        guard known?.holder != holder || known?.term != view.raft.term else { return nil }
+        return .virtualAddressesMoved(VirtualAddressRecord(holder: holder, term: view.raft.term, at: .now()))
+    }
+
+    private func isSeedDue(_ state: ClusterState) -> Bool {
+        state.configuration == nil && (seed?.need?.level ?? .released) <= state.level
+    }
+
+    /// Returns the command that raises the feature level for the seed configuration, if that needs a higher level.
+    /// Later configurations raise the level when they are applied.
+    private func raiseLevel(_ state: ClusterState) -> ClusterCommand? {
+        guard state.configuration == nil, let seed, let need = seed.need, state.level < need.level else { return nil }
+        let strangers = membersBelow(need.level)
+        let subject = "first configuration"
+        guard strangers.isEmpty else {
+            serving.supplement.note(
+                subject, .outage,
+                what: "cannot apply \(seed.path): \(CommandRefusal.unknownToMembers(need, strangers))",
+                effect: "clients get no response")
+            return nil
+        }
+        serving.supplement.settle(subject)
+        return .raiseLevel(need.level, author: seed.path, at: .now())
+    }
+
+    private func countLeases(_ view: ClusterView, at now: Instant) {
+        guard view.raft.role == .leader else { return leases.follow() }
+        // Ignore old reports, or the last report of a dead node would renew its registrations forever.
+        let fresh = view.sightings.values.lazy.filter { now - $0.at <= RecentRenewals.span }
+        let heard = fresh.flatMap(\.report.renewals) + renewals.serials(at: now)
+        leases.lead(in: view.raft.term, view.state.registrations, renewed: heard, now: now)
+    }
+
+    private func expireRegistrations() -> ClusterCommand? {
+        let expired = leases.expired(at: .now())
+        return expired.isEmpty ? nil : .expireRegistrations(expired, at: .now())
+    }
+
+    /// Returns the command that rotates the session ticket keys, if a rotation is due and a listener uses TLS.
+    private func rotateTicketKeys(_ view: ClusterView) -> ClusterCommand? {
+        guard view.state.ticketKeys.isDue(at: .now()),
+            serving.configuration?.listeners.contains(where: { $0.tls != nil }) == true
+        else { return nil }
+        return .rotateTicketKeys(TicketKeyring.Entry(key: .random(), at: .now()))
+    }
+
+    /// Returns the command that stores a cluster-wide secret for sticky sessions, if an upstream needs one and has no
+    /// secret of its own.
+    private func makeStickySecret(_ state: ClusterState) -> ClusterCommand? {
+        guard state.stickySecret == nil, state.level >= .second,
+            serving.configuration?.upstreams.contains(where: { $0.sticky != nil && $0.sticky?.secret == nil }) == true
+        else { return nil }
+        let parts = (0..<4).map { _ in String(UInt64.random(in: .min ... .max), radix: 36) }
+        return .keepStickySecret(parts.joined(separator: "-"), at: .now())
+    }
+
+    private func forgetReportsOfTheAbsent(_ view: ClusterView) -> ClusterCommand? {
+        let absent = absences.reporting(in: view.state, now: .now())
+        return absent.isEmpty ? nil : .forgetReports(of: absent, at: .now())
+    }
+}
+
+/// The kinds of proposal that are in flight. The control thread inserts a kind, and the thread that completes the
+/// proposal removes it.
+private final class InFlightProposalKinds: Sendable {
+    private let kinds = Mutex<Set<ProposalController.Kind>>([])
+
+    func contains(_ kind: ProposalController.Kind) -> Bool { kinds.withLock { $0.contains(kind) } }
+    func insert(_ kind: ProposalController.Kind) { _ = kinds.withLock { $0.insert(kind) } }
+    func remove(_ kind: ProposalController.Kind) { _ = kinds.withLock { $0.remove(kind) } }
+}

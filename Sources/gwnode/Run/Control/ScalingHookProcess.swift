@@ -1,0 +1,40 @@
+import Glibc
+import Posix
+
+/// One execution of the operator's scaling hook, with a deadline and a limit on the captured output.
+final class ScalingHookProcess {
+    private static let outputBytes = 4096
+
+    let deadline: Instant
+    private let captured: CapturedProcess
+    private var isLate = false
+
+    init(_ path: String, _ arguments: [String], until deadline: Instant) throws(SystemError) {
+        captured = try CapturedProcess(path, arguments, keeping: Self.outputBytes)
+        self.deadline = deadline
+    }
+
+    /// Returns the hook's outcome, or nil while it is running. After the deadline, the hook's entire process group is
+    /// killed.
+    func poll(at now: Instant) -> ScalingHookOutcome? {
+        captured.read()
+        guard let end = captured.process.poll() else {
+            if now >= deadline, !isLate {
+                isLate = true
+                captured.process.signalGroup(SIGKILL)
+            }
+            return nil
+        }
+        captured.read()
+        let lines = String(decoding: captured.output, as: UTF8.self).split(separator: "\n").map(String.init)
+        if isLate { return ScalingHookOutcome(hasSucceeded: false, text: "killed after its timeout", output: lines) }
+        return ScalingHookOutcome(
+            hasSucceeded: end == .exited(status: 0), text: end == .exited(status: 0) ? "done" : "\(end)", output: lines)
+    }
+}
+
+struct ScalingHookOutcome {
+    let hasSucceeded: Bool
+    let text: String
+    let output: [String]
+}

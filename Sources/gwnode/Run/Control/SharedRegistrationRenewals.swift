@@ -1,0 +1,12 @@
+import Gateway
+import Posix
+import Synchronization
+
+/// The recent renewals of backend registrations. The admin thread records them, and the control thread reports them to
+/// the leader.
+final class SharedRegistrationRenewals: Sendable {
+    private let recent = Mutex(RecentRenewals())
+
+    func note(_ serial: UInt64) { recent.withLock { $0.note(serial, now: .now()) } }
+    func serials(at now: Instant) -> [UInt64] { recent.withLock { $0.serials(at: now) } }
+}

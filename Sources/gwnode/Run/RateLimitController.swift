@@ -1,0 +1,102 @@
+import Gateway
+import Posix
+import Raft
+import Synchronization
+
+/// Runs this node's `RateLimitCoordinator` on a dedicated thread, so that rate limiting never delays a Raft heartbeat.
+final class RateLimitController: Sendable {
+    private static let mailboxCapacity = 1 << 16
+
+    let limiter: RateLimiter
+    private let events: Mailbox<RateLimiter.Event>
+    private let thread = Mutex<Posix.Thread?>(nil)
+    /// The cluster state that was last sent to the agent. Only the control thread uses it.
+    private let sight = Mutex<RateLimitCoordinator.ClusterSnapshot?>(nil)
+
+    init() throws(SystemError) {
+        events = try Mailbox(capacity: Self.mailboxCapacity)
+        limiter = RateLimiter(events: events)
+    }
+
+    /// Starts the thread, which exchanges counts with other nodes and decides on suspended requests.
+    func start(
+        _ workers: WorkerPool, send: @escaping @Sendable (_ note: [UInt8], _ node: NodeID) -> Void
+    ) throws(SystemError) {
+        let started = try Posix.Thread(name: "limits", stackBytes: 512 << 10) { [self] in run(workers, send) }
+        thread.withLock { $0 = started }
+    }
+
+    /// Passes changes of role and connectivity to the agent. Call on the control thread after every cluster event.
+    func follow(_ view: ClusterView?) {
+        guard let view else { return }
+        let present = RateLimitCoordinator.ClusterSnapshot(view)
+        let isNews = sight.withLock { sight in
+            defer { sight = present }
+            return sight != present
+        }
+        if isNews { events.post(.follow(present)) }
+    }
+
+    /// Queues a rate limit message from another node. Called on the consensus thread.
+    func received(_ note: [UInt8], from node: NodeID) { events.post(.note(note, node)) }
+
+    /// Sends the unreported counts to the other nodes and stops the thread. Later requests are decided from local state
+    /// alone.
+    func stop() {
+        events.insist(on: .stop)
+        thread.withLock { $0.take() }?.join()
+    }
+
+    private func run(_ workers: WorkerPool, _ send: (_ note: [UInt8], _ node: NodeID) -> Void) {
+        var agent = RateLimitCoordinator(limiter)
+        func carryOut(_ outputs: [RateLimitCoordinator.Output]) {
+            for output in outputs {
+                switch output {
+                case .send(let note, let node): send(note.encoded(), node)
+                case .decided(let request, let decision): workers.proceed(request, decision)
+                }
+            }
+        }
+        while true {
+            events.wait(until: agent.nextDeadline)
+            let now = Instant.now()
+            for event in events.drain() {
+                switch event {
+                case .ask(let ask): agent.ask(ask, at: now)
+                case .changed: agent.noteChange(at: now)
+                case .follow(let sight): agent.follow(sight, at: now)
+                case .note(let bytes, let node):
+                    do throws(BinaryDecodingError) {
+                        agent.received(try RateLimitMessage(decoding: bytes), from: node, at: now)
+                    } catch {
+                        Log.debug("limits: cannot decode a message from node \(node): \(error)")
+                    }
+                case .stop:
+                    limiter.end()
+                    carryOut(agent.end(at: now))
+                    // Decide the requests that were queued while the agent was stopping.
+                    for case .ask(let ask) in events.drain() { agent.ask(ask, at: now) }
+                    return carryOut(agent.turn(at: now))
+                }
+            }
+            carryOut(agent.turn(at: now))
+        }
+    }
+}
+
+extension RateLimitCoordinator.ClusterSnapshot {
+    fileprivate init(_ view: ClusterView) {
+        let raft = view.raft
+        let role: Role =
+            if raft.role == .leader, raft.hasQuorum {
+                .owner
+            } else if raft.hasQuorum, let leader = raft.leader, view.connected.contains(leader) {
+                .borrower(of: leader)
+            } else {
+                .alone
+            }
+        self.init(
+            role: role, voters: raft.membership.voters.count, connected: view.connected,
+            openedConnections: view.openedConnections)
+    }
+}

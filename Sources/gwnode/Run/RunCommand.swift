@@ -1,0 +1,178 @@
+import CLinux
+import Gateway
+import Glibc
+import Posix
+import Raft
+import Synchronization
+
+/// Implements `gwnode run`, which runs one node until a stop signal or a fatal error.
+enum RunCommand {
+    private static let signals = [SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2]
+
+    /// Runs the node and returns its exit code after an orderly stop.
+    static func start(configPath: String) throws(CommandError) -> ExitCode {
+        defer { Log.flush() }
+        do throws(StartupError) {
+            return try run(configPath, in: nil)
+        } catch {
+            throw CommandError(.failure, lines: error.description.split(separator: "\n").map(String.init))
+        }
+    }
+
+    /// Runs the node as the new process of an upgrade, taking over from the old process that started this one.
+    static func takeOver(configPath: String) -> ExitCode {
+        guard let oldProcess = OldProcess() else { return .failure }
+        defer { Log.flush() }
+        do throws(StartupError) {
+            return try run(configPath, in: oldProcess)
+        } catch {
+            oldProcess.tell(.refused(error.description.replacing("\n", with: "; ")))
+            Log.error("upgrade: this process cannot take over: \(error)")
+            return .failure
+        }
+    }
+
+    /// Runs the node until it stops.
+    ///
+    /// - Parameter oldProcess: The process to take over from, or nil for a fresh start.
+    private static func run(_ path: String, in oldProcess: OldProcess?) throws(StartupError) -> ExitCode {
+        // nohup(1) sets SIGHUP to be ignored, and an ignored signal is never delivered. Restore the default so that
+        // reloading still works.
+        signal(SIGHUP, SIG_DFL)
+        // Block the signals before any other thread starts, so that all threads inherit the mask and only this one
+        // receives them.
+        let arrivals = try StartupError.wrap { () throws(SystemError) in try SignalDescriptor(signals) }
+        ignoreBrokenPipes()
+        let (configuration, seed) = try prepare(path)
+        let node = try GatewayNode(configuration, path: path, seed: seed, oldProcess: oldProcess)
+        let manager = SystemdNotifier()
+        Log.info(
+            "gwnode \(gwnodeVersion) node \(configuration.node.name) (\(configuration.node.id)) of cluster "
+                + "\(configuration.cluster), pid \(getpid())",
+            [
+                .event("node-started"), .node(configuration.node.id.number), .name(configuration.node.name),
+                .cluster(configuration.cluster), .version(gwnodeVersion), .pid(getpid()),
+            ])
+        manager.ready()
+        let failure = wait(arrivals, node, manager, path)
+        switch node.replacement.withLock({ $0 }) {
+        case .done:
+            Log.info("stopped: another process took over, and this one has finished its connections")
+            return .success
+        case .failed(let reason): throw StartupError("upgrade: \(reason)")
+        case .none, .underWay: break
+        }
+        manager.stopping()
+        node.stop()
+        guard let failure else { return .success }
+        guard failure == .removed else { throw StartupError(failure.description) }
+        Log.info(
+            "stopped: this node was removed from cluster \(configuration.cluster); its data directory "
+                + "\(configuration.dataDirectory) can be deleted; its id can never be used again")
+        return .removed
+    }
+
+    /// Reads the node file and the seed configuration, and sets up logging, the allocator and resource limits.
+    static func prepare(_ path: String) throws(StartupError) -> (NodeConfiguration, SeedConfiguration?) {
+        // Fix the mmap threshold. Otherwise glibc raises it after the first large block is freed, and then retains the
+        // memory of a load peak.
+        clinux_set_mapped_allocations(256 << 10)
+        let configuration = try read(path)
+        Log.setFormat(configuration.logFormat)
+        Log.setLevel(configuration.logLevel)
+        for advice in configuration.advice { Log.warning("config: \(path): \(advice)") }
+        try checkHook(configuration)
+        raiseOpenFileLimit()
+        return (configuration, try seed(of: configuration))
+    }
+
+    /// Handles signals until the node must stop. Returns the error that stopped the node, or nil after a stop signal or
+    /// an upgrade.
+    private static func wait(
+        _ arrivals: borrowing SignalDescriptor, _ node: GatewayNode, _ manager: SystemdNotifier, _ path: String
+    ) -> RaftNodeError? {
+        var waiting = pollfd(fd: arrivals.raw, events: Int16(POLLIN), revents: 0)
+        let pause = min(manager.watchdogInterval ?? .seconds(1), .seconds(1))
+        var isSettled = false
+        while true {
+            if poll(&waiting, 1, Int32(pause.milliseconds)) == 0, !isSettled {
+                isSettled = true
+                releaseCode()
+            }
+            if let failure = node.failureReason { return failure }
+            if node.isReplaced { return nil }
+            manager.keepAlive()
+            while let signal = arrivals.next() {
+                switch signal {
+                case SIGHUP:
+                    reload(path)
+                    node.reloadCertificates()
+                case SIGUSR1: node.reopenLogs()
+                case SIGUSR2: node.upgrade { _ in }
+                default:
+                    if node.isBeingReplaced {
+                        // Never interrupt an upgrade halfway. Only the connections that remain in this process are
+                        // drained.
+                        Log.info("stopping on signal \(signal): closing the connections that the upgrade left here")
+                        node.stopRemains()
+                        continue
+                    }
+                    Log.info("stopping on signal \(signal)", [.event("node-stopping"), .signal(signal)])
+                    return nil
+                }
+            }
+        }
+    }
+
+    private static func releaseCode() {
+        do throws(SystemError) { try ProgramCode.release() } catch {
+            Log.debug("cannot free the memory of startup code: \(error)")
+        }
+    }
+
+    /// Rereads the node file and applies the log level, the only setting that can change at run time.
+    private static func reload(_ path: String) {
+        do throws(StartupError) {
+            let configuration = try read(path)
+            Log.setLevel(configuration.logLevel)
+            Log.info(
+                "config: reloaded \(path); all changes except logLevel need `gwnode upgrade`",
+                [.event("node-file-read"), .path(path)])
+        } catch {
+            Log.error("config: not reloaded: \(error)", [.event("node-file-refused"), .error("\(error)")])
+        }
+    }
+
+    private static func read(_ path: String) throws(StartupError) -> NodeConfiguration {
+        let bytes: [UInt8]
+        do throws(CommandError) { bytes = try FileIO.readConfiguration(path, as: .node) } catch {
+            throw StartupError(error.lines.joined(separator: "\n"))
+        }
+        do throws(ConfigurationProblems) { return try NodeConfiguration.read(bytes, file: path) } catch {
+            throw StartupError("\(error)")
+        }
+    }
+
+    /// Verifies at startup that the scaling hook is executable, so that the error does not wait for the first scaling
+    /// decision.
+    private static func checkHook(_ configuration: NodeConfiguration) throws(StartupError) {
+        guard let hook = configuration.scalingHook, access(hook.path, X_OK) != 0 else { return }
+        let error = SystemError("run", hook.path)
+        throw StartupError("scalingHook.path: \(error); \(error.cure)")
+    }
+
+    /// Loads the seed configuration. An unusable gateway file is fatal for a new node, but only a warning for a node
+    /// that has served before and no longer needs the seed.
+    private static func seed(of configuration: NodeConfiguration) throws(StartupError) -> SeedConfiguration? {
+        guard let path = configuration.gatewayFile else { return nil }
+        do throws(SeedConfiguration.LoadError) {
+            return try SeedConfiguration(path: path)
+        } catch {
+            guard LastKnownConfiguration(dataDirectory: configuration.dataDirectory).exists else {
+                throw StartupError("\(error)")
+            }
+            Log.warning("config: cannot use gatewayFile: \(error)")
+            return nil
+        }
+    }
+}

@@ -1,0 +1,21 @@
+import Gateway
+import Posix
+
+/// Cache purges go through the Raft log, and each node purges its cache when it applies the entry.
+extension NodeAdminServices {
+    func purgeCache(
+        _ change: CachePurgeChange, _ completion: @escaping AdminServices.Completion<Void>
+    ) {
+        let need = FeatureLevelRequirement(level: .second, what: "a purge")
+        propose(.purgeCache(change), needing: [need], by: change.author) { result in
+            completion(
+                result.flatMap { outcome in
+                    switch outcome {
+                    case .applied, .unchanged: .success(())
+                    case .refused(let refusal): .failure(.refused(refusal))
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a cache purge")
+                    }
+                })
+        }
+    }
+}

@@ -1,0 +1,79 @@
+import Gateway
+import Posix
+
+/// Validates and applies gateway files that are uploaded through the admin API.
+extension NodeAdminServices {
+    /// The errors that cause a configuration to be rejected, and warnings about settings that are valid but probably
+    /// unintended.
+    private struct ValidationFindings {
+        var objections: [String] = []
+        var warnings: [String] = []
+    }
+
+    func problems(in source: String, name: String) -> [String] {
+        let upload = ConfigurationUpload(source: source, name: name, author: "")
+        do throws(ConfigurationProblems) {
+            return examine(try GatewayConfiguration.read(Array(source.utf8), file: name), upload).objections
+        } catch {
+            return error.problems.map(\.description)
+        }
+    }
+
+    func apply(
+        _ upload: ConfigurationUpload, _ completion: @escaping AdminServices.Completion<AppliedConfiguration>
+    ) {
+        let reading: LoadedConfiguration<GatewayConfiguration>
+        do throws(ConfigurationProblems) {
+            reading = try GatewayConfiguration.reading(
+                Array(upload.source.utf8), file: upload.name, of: upload.isNew ? .new : .stored)
+        } catch {
+            return completion(.failure(.invalid(error.problems.map(\.description))))
+        }
+        let findings = examine(reading.value, upload)
+        guard findings.objections.isEmpty else { return completion(.failure(.invalid(findings.objections))) }
+        let warnings = reading.warnings.map(\.description) + findings.warnings
+        let change = ConfigurationChange(
+            source: upload.source, configuration: reading.value, expectedRevision: upload.expectedRevision,
+            author: upload.author, message: upload.message, at: .now())
+        propose(.applyConfiguration(change), needing: [reading.need, change.need], by: change.author) { result in
+            completion(
+                result.flatMap { outcome in
+                    switch outcome {
+                    case .configured(let revision):
+                        .success(AppliedConfiguration(revision: revision, warnings: warnings))
+                    case .refused(let refusal): .failure(.refused(refusal))
+                    case .applied, .unchanged, .keyChanged:
+                        preconditionFailure("unexpected outcome of a configuration change")
+                    }
+                })
+        }
+    }
+
+    /// Validates an upload against the running node. Only newly introduced mistakes are errors; those already in the
+    /// current configuration are warnings.
+    private func examine(_ configuration: GatewayConfiguration, _ upload: ConfigurationUpload) -> ValidationFindings {
+        let served = serving.configuration
+        let certificates = configuration.certificateFindings(replacing: served)
+        let addresses = node.objections(
+            toVirtual: configuration.virtualAddresses.filter { served?.virtualAddresses.contains($0) != true },
+            members: MemberDirectory(of: view.current, node))
+        let paths = misreadPaths(of: configuration, upload)
+        return ValidationFindings(
+            objections: (certificates.problems + addresses).map { "\(upload.name): \($0)" }
+                + paths.new.map(\.description),
+            warnings: certificates.warnings + configuration.unreachableRoutes + configuration.limitsByRemovedHeaders
+                + paths.known.map(\.description))
+    }
+
+    /// Returns the route paths that probably do not mean what the author intended, split into new ones and those
+    /// already in the current configuration.
+    private func misreadPaths(
+        of configuration: GatewayConfiguration, _ upload: ConfigurationUpload
+    ) -> (new: [ConfigurationProblem], known: [ConfigurationProblem]) {
+        let all = configuration.misreadPaths(in: Array(upload.source.utf8), file: upload.name)
+        if all.isEmpty || !upload.isNew { return ([], all) }
+        let source = view.current?.state.configuration.map { Array($0.source.utf8) } ?? []
+        let known = Set(serving.configuration?.misreadPaths(in: source, file: "").map(\.wrong) ?? [])
+        return (all.filter { !known.contains($0.wrong) }, all.filter { known.contains($0.wrong) })
+    }
+}

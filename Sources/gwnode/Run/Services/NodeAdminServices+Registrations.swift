@@ -1,0 +1,55 @@
+import Gateway
+import Posix
+import Raft
+
+/// The admin services for self-registering backends. New and changed registrations go through the Raft log. Renewals
+/// are only sent to the leader, in this node's next reports.
+extension NodeAdminServices {
+    var registrationServices: AdminServices.RegistrationServices {
+        AdminServices.RegistrationServices(put: register, remove: deregister)
+    }
+
+    private func register(
+        _ key: RegistrationKey, _ registration: Registration, _ completion: @escaping AdminServices.Completion<Bool>
+    ) {
+        let current = view.current
+        if let entry = current?.state.registrations.entries[key], entry.registration == registration {
+            guard let raft = current?.raft, raft.hasQuorum, raft.leader != nil else {
+                return completion(.failure(.unavailable("no leader would receive the renewal; try another node")))
+            }
+            renewals.note(entry.serial)
+            return completion(.success(true))
+        }
+        let upstreams = serving.configuration?.upstreams.map(\.name) ?? []
+        guard upstreams.contains(key.upstream) else {
+            return completion(.failure(.refused(.unknownUpstream(key.upstream))))
+        }
+        if let shortage = current?.state.registrations.shortage(for: key, among: upstreams) {
+            return completion(.failure(.refused(shortage)))
+        }
+        propose(.register(RegistrationChange(key: key, registration: registration, at: .now()))) { result in
+            completion(
+                result.flatMap { outcome in
+                    switch outcome {
+                    case .applied: .success(false)
+                    case .unchanged: .success(true)
+                    case .refused(let refusal): .failure(.refused(refusal))
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a registration")
+                    }
+                })
+        }
+    }
+
+    private func deregister(_ key: RegistrationKey, _ completion: @escaping AdminServices.Completion<Void>) {
+        propose(.deregister(RegistrationRemoval(key: key, at: .now()))) { result in
+            completion(
+                result.flatMap { outcome in
+                    switch outcome {
+                    case .applied, .unchanged: .success(())
+                    case .refused(let refusal): .failure(.refused(refusal))
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a deregistration")
+                    }
+                })
+        }
+    }
+}

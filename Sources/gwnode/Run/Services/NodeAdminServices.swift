@@ -1,0 +1,178 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+
+/// Implements the operations that the admin API performs on this node. All methods may be called from any thread.
+struct NodeAdminServices: Sendable {
+    private static let writeTimeout = Nanoseconds.seconds(5)
+    private static let readTimeout = Nanoseconds.seconds(2)
+
+    let node: NodeConfiguration
+    let view: SharedClusterView
+    let serving: DataPlaneState
+    let liveBoard: LiveStatsStore
+    let raft: RaftNode<ClusterHost>
+    /// Runs a closure on the control thread. Returns false if that thread's mailbox is full.
+    let control: @Sendable (@escaping @Sendable () -> Void) -> Bool
+    /// Returns the workers' aggregated statistics.
+    let statistics: @Sendable () -> ProxyStatistics
+    let renewals: SharedRegistrationRenewals
+    let upgrades: UpgradeTrigger
+    let limiter: RateLimiter
+    let startedAt = WallTime.now()
+    /// The time at which this node first saw each of the current problems.
+    let beginnings = ProblemStartTimeTracker()
+    private let gatewayFile: UnappliedEditDetector?
+
+    init(
+        _ node: NodeConfiguration, view: SharedClusterView, serving: DataPlaneState, liveBoard: LiveStatsStore,
+        raft: RaftNode<ClusterHost>,
+        control: @escaping @Sendable (@escaping @Sendable () -> Void) -> Bool,
+        statistics: @escaping @Sendable () -> ProxyStatistics, renewals: SharedRegistrationRenewals, upgrades: UpgradeTrigger,
+        limiter: RateLimiter
+    ) {
+        self.node = node
+        self.view = view
+        self.serving = serving
+        self.liveBoard = liveBoard
+        self.raft = raft
+        self.control = control
+        self.statistics = statistics
+        self.renewals = renewals
+        self.upgrades = upgrades
+        self.limiter = limiter
+        gatewayFile = UnappliedEditDetector(path: node.gatewayFile)
+    }
+
+    /// Checks whether the gateway file on disk has edits that were never applied. Call about once per second on the
+    /// control thread.
+    func compareGatewayFile() {
+        guard let gatewayFile, let view = view.current, view.raft.hasQuorum, let record = view.state.configuration
+        else {
+            return
+        }
+        gatewayFile.compare(with: record, serving.supplement)
+    }
+
+    var adminServices: AdminServices {
+        AdminServices(
+            status: status, node: describe, unreadiness: unreadiness, metrics: metrics, live: live,
+            readState: readState,
+            validate: { source, name in problems(in: source, name: name) }, apply: apply, setMode: setMode,
+            changeMember: changeMember, moveLeadership: moveLeadership, upgrade: upgrades.ask, keys: keyServices,
+            registrations: registrationServices, changeConsumer: changeConsumer, purgeCache: purgeCache,
+            snapshot: snapshot, begin: raft.beginProposed)
+    }
+
+    func describe() -> NodeDocument {
+        NodeDocument(
+            id: node.node.id.number, name: node.node.name, cluster: node.cluster, pid: getpid(),
+            version: gwnodeVersion, startedAt: startedAt.description)
+    }
+
+    private func unreadiness() -> String? {
+        if serving.configuration == nil { return "this node has no gateway configuration yet" }
+        if view.current?.isStale == true { return "the cluster's latest changes are not in effect on this node" }
+        return view.current?.state.drained.contains(node.node.id) == true ? "this node is drained" : nil
+    }
+
+    private func readState(
+        _ consistency: AdminServices.Consistency, _ completion: @escaping AdminServices.Completion<ClusterState>
+    ) {
+        switch consistency {
+        case .stale: completion(.success(view.current?.shown.state ?? ClusterState()))
+        case .linearizable:
+            // The completion may process an entire configuration, which would take too long on the consensus thread.
+            read(.linearizable, { $0.state.cluster }) { result in
+                if !control({ completion(result) }) {
+                    completion(.failure(.overloaded))
+                }
+            }
+        }
+    }
+
+    /// Runs `body` on the applied state, on the consensus thread. A linearizable read first waits for a read barrier.
+    func read<Value>(
+        _ consistency: AdminServices.Consistency, _ body: @escaping @Sendable (ReplicatedStateMachine) -> Value,
+        _ completion: @escaping AdminServices.Completion<Value>
+    ) {
+        let readNow = { @Sendable in
+            let isQueued = raft.perform { host in
+                completion(.success(body(consistency == .stale ? host.presumed ?? host.log : host.log)))
+            }
+            if !isQueued { completion(.failure(AdminError(ReadError.overloaded))) }
+        }
+        switch consistency {
+        case .stale: readNow()
+        case .linearizable:
+            raft.readBarrier(timeout: NodeAdminServices.readTimeout) { result in
+                switch result {
+                case .failure(let error): completion(.failure(AdminError(error)))
+                case .success: readNow()
+                }
+            }
+        }
+    }
+
+    private func setMode(
+        _ backend: BackendKey, _ mode: BackendMode, _ author: String,
+        _ completion: @escaping AdminServices.Completion<Void>
+    ) {
+        let change = BackendModeChange(backend: backend, mode: mode, author: author, at: .now())
+        propose(.setBackendMode(change)) { result in
+            completion(
+                result.flatMap { outcome in
+                    switch outcome {
+                    case .applied, .unchanged: .success(())
+                    case .refused(let refusal): .failure(.refused(refusal))
+                    case .configured, .keyChanged: preconditionFailure("unexpected outcome of a backend mode change")
+                    }
+                })
+        }
+    }
+
+    func propose(_ command: ClusterCommand, _ completion: @escaping AdminServices.Completion<CommandOutcome>) {
+        propose(.cluster(command), completion)
+    }
+
+    func propose(_ change: ReplicatedState.Change, _ completion: @escaping AdminServices.Completion<CommandOutcome>) {
+        // The admin thread flushes its key changes as one batch at the end of its turn. Other changes can come from any
+        // thread, so they are flushed immediately.
+        let isLast =
+            switch change {
+            case .key: false
+            case .cluster: true
+            }
+        raft.propose(change.encoded(), timeout: NodeAdminServices.writeTimeout, isLast: isLast) { result in
+            completion(result.mapError { AdminError($0) })
+        }
+    }
+}
+
+extension AdminError {
+    static let overloaded = AdminError.unavailable("this node is overloaded, try again")
+
+    init(_ error: ProposalError) {
+        switch error {
+        case .noLeader:
+            self = .unavailable(
+                "no leader, so nothing was changed; is there a quorum? see `gwnode status`")
+        case .overloaded:
+            self = .unavailable(
+                "the leader is overloaded; nothing was changed: see `gwnode status`, try again")
+        case .diskFull:
+            self = .unavailable("the leader's disk is full; nothing was changed: free some space and try again")
+        case .beyondLimit(let fault): self = .refused(.beyondLimit(fault))
+        case .timedOut, .unknownOutcome, .stopping: self = .timedOut
+        }
+    }
+
+    init(_ error: ReadError) {
+        switch error {
+        case .noLeader, .timedOut: self = .unavailable("no quorum; use `--stale` to read this node's local state")
+        case .overloaded: self = .unavailable("too many pending reads, try again")
+        case .stopping: self = .unavailable("this node is stopping; try another one")
+        }
+    }
+}

@@ -1,0 +1,59 @@
+import CLinux
+import Gateway
+import Glibc
+import Posix
+import Synchronization
+
+/// Warns if the gateway file, as read at startup, was edited but never applied. The file only seeds a cluster's first
+/// configuration, which surprises operators who edit it and restart the node.
+package final class UnappliedEditDetector: Sendable {
+    /// The number of checks before the first comparison. This gives the node time to learn the cluster's current
+    /// configuration rather than the one on its disk.
+    private static let steadyLooks = 3
+
+    private struct State {
+        var looks = 0
+        var judged = Revision.none
+    }
+
+    private let path: String
+    private let source: [UInt8]
+    private let editedAt: WallTime
+    private let state = Mutex(State())
+
+    /// Reads the gateway file. Returns nil if the node file names none or the file cannot be read.
+    init?(path: String?) {
+        var status = stat()
+        guard let path, let source = try? FileIO.readConfiguration(path, allowsPipes: false), stat(path, &status) == 0
+        else { return nil }
+        self.path = path
+        self.source = source
+        editedAt = WallTime(
+            millisecondsSince1970: Int64(status.st_mtim.tv_sec) * 1000 + Int64(status.st_mtim.tv_nsec) / 1_000_000)
+    }
+
+    /// Compares the gateway file with the current configuration, once per revision. Call about once per second while
+    /// there is a quorum.
+    func compare(with record: ConfigurationRecord, _ supplement: LocalReportExtension) {
+        let isDue = state.withLock { state in
+            state.looks += 1
+            guard state.looks >= Self.steadyLooks, state.judged != record.revision else { return false }
+            state.judged = record.revision
+            return true
+        }
+        guard isDue else { return }
+        guard Self.isForgotten(source, editedAt: editedAt, record) else { return supplement.settle("gateway file") }
+        let what = "\(path) was edited but not applied: it differs from revision \(record.revision), which is in force"
+        let command = "gwnode config apply \(path)"
+        Log.warning(
+            "config: \(what); `\(command)`", [.event("gateway-file-differs"), .revision(record.revision.number)])
+        supplement.note(
+            "gateway file", .warning, what: what, effect: "the edits have no effect yet", command: command)
+    }
+
+    /// Returns whether the file was edited after the current configuration was applied, and differs from it. An older
+    /// file has simply been superseded.
+    package static func isForgotten(_ source: [UInt8], editedAt: WallTime, _ record: ConfigurationRecord) -> Bool {
+        record.at < editedAt && !record.source.utf8.elementsEqual(source)
+    }
+}

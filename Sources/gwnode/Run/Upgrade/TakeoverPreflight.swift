@@ -1,0 +1,32 @@
+import Gateway
+import Glibc
+import Posix
+import VirtualIP
+
+/// Checks that the new process of an upgrade can serve everything that the old process serves, since files may have
+/// become unusable after the old process read them. The check must run while the old process can still continue.
+struct TakeoverPreflight {
+    /// The environment variable with the pid of the old process, set if that process has checked its certificate files
+    /// before starting this one. The first release does not set it.
+    private static let variable = "GWNODE_CERTIFICATES_COMPARED_BY"
+
+    static var environment: [String] { ["\(variable)=\(getpid())"] }
+
+    private let isCompared: Bool
+
+    /// Must be called while the old process is still this process's parent.
+    init() { isCompared = getenv(Self.variable).map { String(cString: $0) } == "\(getppid())" }
+
+    /// Returns the reason why this process must not take over, or nil if it may.
+    func obstacle(_ node: NodeConfiguration) -> String? {
+        if let problem = node.certificateProblem { return problem }
+        if case .exec(let hook) = node.virtualAddress, access(hook.command, X_OK) != 0 {
+            return "virtualAddress.command: \(SystemError("run", hook.command))"
+        }
+        if isCompared { return nil }
+        let served = LastKnownConfiguration(dataDirectory: node.dataDirectory).load()
+        return served?.certificateFindings().problems.first.map {
+            "\($0); fix it, or restart the node to run without it"
+        }
+    }
+}

@@ -1,0 +1,209 @@
+import Gateway
+import Glibc
+import Posix
+import Raft
+import VirtualIP
+
+/// Runs one upgrade on a dedicated thread, executing the actions that `UpgradeStateMachine` decides on.
+final class UpgradeDriver {
+    /// The minimum time that must remain of the long lease or grant when the switch to the new process starts.
+    private static let shortestGrant = Nanoseconds.milliseconds(1500)
+    private static let pauseMilliseconds: Int32 = 1
+    /// The interval at which idle connections are handed to the new process during the first `fastTransferPeriod`.
+    private static let busyPause = Nanoseconds.milliseconds(2)
+    private static let calmPause = Nanoseconds.milliseconds(20)
+    private static let busyTime = Nanoseconds.seconds(5)
+
+    private let node: GatewayNode
+    private let program: String
+    private var sequence = UpgradeStateMachine()
+    private var events: [UpgradeStateMachine.Event] = []
+    private var newProcess: NewProcess?
+    private var suspended: SuspendedNode?
+    private var departing: DepartingConnections?
+    /// The idle connections that the workers have released, but that have not been sent to the new process yet.
+    private var resting: [DetachedSocket] = []
+    private var outcome: UpgradeStateMachine.Outcome?
+    /// The time at which this process must close its own listeners on virtual addresses, because the lease expires.
+    private var leaseEnd = Instant.distantFuture
+    private var suspendedAt: Instant?
+    private(set) var pause: Nanoseconds?
+    private(set) var connectionsPassedOn = 0
+
+    init(_ node: GatewayNode, program: String) {
+        self.node = node
+        self.program = program
+    }
+
+    var newProcessID: pid_t? { newProcess?.pid }
+
+    func run() -> UpgradeStateMachine.Outcome {
+        carryOut(sequence.begin())
+        while !sequence.isOver {
+            let event = events.isEmpty ? nextEvent() : events.removeFirst()
+            guard let event else { continue }
+            carryOut(sequence.take(event, at: .now()))
+        }
+        // The new process has its own descriptors by now, so close the duplicates.
+        suspended = nil
+        return outcome ?? .failed(because: "the upgrade ended without a result")
+    }
+
+    /// Performs the actions in order, but stops after a fatal error. No process may be started while one that could not
+    /// be killed is still running.
+    private func carryOut(_ actions: [UpgradeStateMachine.Action]) {
+        for action in actions {
+            perform(action)
+            if case .broken = events.first { return }
+        }
+    }
+
+    /// Hands connections to the new process as they become idle. Returns when all connections have closed or moved.
+    func passOnTheRest() {
+        let began = Instant.now()
+        while !node.workers.haveEnded {
+            carry()
+            let pause = Instant.now() - began < Self.busyTime ? Self.busyPause : Self.calmPause
+            _ = poll(nil, 0, Int32(pause.milliseconds))
+        }
+        carry()
+    }
+
+    private func nextEvent() -> UpgradeStateMachine.Event? {
+        if Instant.now() >= leaseEnd { giveAddressesUp() }
+        carry()
+        var until = min(sequence.deadline, leaseEnd)
+        if departing != nil { until = min(until, .now() + Self.busyPause) }
+        guard let newProcess else { return .ended }
+        switch newProcess.receive(until: until) {
+        case .nothing: return Instant.now() >= sequence.deadline ? .timeIsOver : nil
+        case .end: return .refused(newProcess.end)
+        case .unreadable: return .refused("cannot read the new process's message; its version may be incompatible")
+        case .message(let message): return event(of: message, from: newProcess)
+        }
+    }
+
+    private func event(of message: UpgradeMessage, from newProcess: NewProcess) -> UpgradeStateMachine.Event? {
+        switch message {
+        case .hello:
+            let offer = UpgradeOffer(
+                node.configuration, workers: node.workers.count, guardVersion: node.hasGuard ? GuardCommand.version : 0)
+            return newProcess.send(.offer(offer)) ? nil : .ended
+        case .prepared(let version): return .prepared(version: version)
+        case .refused(let reason): return .refused(reason)
+        case .begins: return .begins
+        case .serves:
+            // The new process now owns the listeners and is responsible for the lease.
+            leaseEnd = .distantFuture
+            pause = suspendedAt.map { .now() - $0 }
+            return .serves
+        case .proven: return .proven
+        case .offer, .listeners, .state, .connections: return .refused("the new process sent an unexpected message")
+        }
+    }
+
+    private func perform(_ action: UpgradeStateMachine.Action) {
+        switch action {
+        case .start(let candidate): start(candidate)
+        case .askForTime: askForTime()
+        case .suspend: suspend()
+        case .give(let continuing):
+            guard let newProcess, let suspended, suspended.give(to: newProcess, continuing: continuing) else {
+                return events.append(.ended)
+            }
+        case .leaveToNewProcess: leaveToNewProcess()
+        case .kill:
+            guard let newProcess else { return }
+            if !newProcess.kill() { events = [.broken("cannot stop the new process \(newProcess.pid ?? 0)")] }
+            self.newProcess = nil
+        case .conclude(let outcome): self.outcome = outcome
+        }
+    }
+
+    private func start(_ candidate: UpgradeStateMachine.Candidate) {
+        if candidate == .former {
+            Log.error("upgrade: the new process failed; starting the previous version again")
+        }
+        do throws(SystemError) {
+            newProcess = try NewProcess(
+                program: candidate == .new ? program : "/proc/self/exe", configPath: node.configPath)
+            events.append(.started)
+        } catch { events.append(.notStarted("\(error)")) }
+    }
+
+    private func askForTime() {
+        node.raft.perform { $0.prepareToPause(true) }
+        node.raft.prepareToPause()
+        let deadline = Instant.now() + (node.timing.pause - Self.shortestGrant)
+        while Instant.now() < deadline {
+            if let raft = node.view.current?.raft, outlastsPause(raft, at: .now()) { return events.append(.granted) }
+            _ = poll(nil, 0, Self.pauseMilliseconds)
+        }
+        events.append(
+            .notGranted(
+                "the other nodes did not agree to the pause for the switch; see `gwnode status`"))
+    }
+
+    /// Returns whether the leases and grants of this node and its borrowers last until the switch to the new process is
+    /// over.
+    private func outlastsPause(_ raft: RaftCoreStatus, at now: Instant) -> Bool {
+        let least = now + Self.shortestGrant
+        guard raft.role == .leader else {
+            return raft.borrowed.map { $0.rights.isEmpty || $0.validUntil > least } ?? true
+        }
+        return (raft.pauseEnd ?? .zero) > least && raft.peers.allSatisfy { $0.granted.isEmpty || $0.hasLongGrant }
+    }
+
+    private func suspend() {
+        suspendedAt = .now()
+        guard let suspended = node.suspend() else {
+            return events.append(.broken("consensus did not stop; see the previous log lines"))
+        }
+        self.suspended = suspended
+        if !node.hasGuard, let end = suspended.leaseEnd(node.timing.pause) { leaseEnd = end }
+        events.append(.suspended)
+    }
+
+    /// Closes the listeners on the virtual addresses. Without a guard, nothing else would remove them when the lease
+    /// expires.
+    private func giveAddressesUp() {
+        leaseEnd = .distantFuture
+        let addresses = Set(node.view.current?.heldAddresses ?? [])
+        Log.error("upgrade: the switch took longer than the lease; releasing the virtual addresses")
+        node.workers.removeListeners(on: addresses)
+    }
+
+    private func leaveToNewProcess() {
+        guard departing == nil else { return }
+        let departing = DepartingConnections()
+        self.departing = departing
+        node.workers.leaveToNewProcess(departing, until: .now() + node.configuration.upgradeTimeout)
+    }
+
+    private func carry() {
+        guard let departing else { return }
+        resting += departing.take()
+        while !resting.isEmpty {
+            var batch: [DetachedSocket] = []
+            var bytes = 0
+            for socket in resting.prefix(DescriptorChannel.descriptors) where bytes < UpgradeMessage.Limit.unread {
+                batch.append(socket)
+                bytes += socket.unread.count
+            }
+            let message = UpgradeMessage.connections(unread: batch.map(\.unread))
+            guard newProcess?.send(message, batch.map(\.descriptor)) == true else {
+                // Keep the connections while the sequence is running, because a rollback process may still take them.
+                if sequence.isOver { drop() }
+                return
+            }
+            for socket in batch { close(socket.descriptor) }
+            connectionsPassedOn += batch.count
+            resting.removeFirst(batch.count)
+        }
+    }
+
+    private func drop() {
+        for socket in resting { close(socket.descriptor) }
+        resting = []
+    }
+}

@@ -1,0 +1,49 @@
+import Gateway
+import Posix
+import Testing
+
+/// Which timeout applies while a client waits for 100 Continue.
+@Suite struct ExpectContinueFlowTests {
+    private static let request =
+        "POST / HTTP/1.1\r\nHost: test\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n"
+
+    private static func gateway(_ backend: TestBackend, response: Nanoseconds, body: Nanoseconds) throws -> TestGateway
+    {
+        try TestGateway(
+            [backend.address], timeouts: UpstreamTimeouts(connect: .seconds(5), response: response, idle: .seconds(20)),
+            clients: ClientPolicy(timeouts: ClientTimeouts(requestBody: body)))
+    }
+
+    @Test func aBackendThatDoesNotAskIsTooSlow() throws {
+        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+        let gateway = try Self.gateway(backend, response: .milliseconds(200), body: .milliseconds(100))
+        let client = try gateway.connect()
+        try client.send(Self.request)
+        #expect(try client.message().status == 504)
+        #expect(gateway.failures(backend.address) == 1)
+    }
+
+    @Test func aClientThatWasAskedIsTooSlow() throws {
+        let backend = try TestBackend { wire, _ in
+            _ = try wire.message(hasBody: false)
+            try wire.send("HTTP/1.1 103 Early Hints\r\n\r\n")
+            try wire.send("HTTP/1.1 100 Continue\r\n\r\n")
+            _ = try wire.rest()
+        }
+        let gateway = try Self.gateway(backend, response: .seconds(20), body: .milliseconds(100))
+        let client = try gateway.connect()
+        try client.send(Self.request)
+        #expect(try client.message().status == 103)
+        #expect(try client.message().status == 100)
+        #expect(try client.message().status == 408)
+        #expect(gateway.failures(backend.address) == 0)
+    }
+
+    @Test func aClientThatDoesNotWaitIsTooSlow() throws {
+        let backend = try TestBackend { wire, _ in _ = try wire.rest() }
+        let gateway = try Self.gateway(backend, response: .seconds(20), body: .milliseconds(100))
+        let client = try gateway.connect()
+        try client.send(Self.request + "hel")
+        #expect(try client.message().status == 408)
+    }
+}

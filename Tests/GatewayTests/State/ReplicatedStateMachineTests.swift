@@ -1,0 +1,103 @@
+import Gateway
+import Posix
+import Raft
+import Testing
+
+@Suite struct ReplicatedStateMachineTests {
+    private static let stamp = WallTime(millisecondsSince1970: 1_763_000_000_000)
+
+    private func position(_ index: UInt64) -> LogPosition { LogPosition(term: Term(1), index: LogIndex(index)) }
+
+    private static func backends(_ count: Int) -> [BackendKey] {
+        (0..<count).map {
+            BackendKey(upstream: "app", address: SocketAddress(ip: IPAddress(v4: 0x0a00_0000 + UInt32($0)), port: 80))
+        }
+    }
+
+    private static func configuration(backends: [BackendKey]) -> ClusterCommand {
+        .applyConfiguration(
+            ConfigurationChange(
+                source: "{}", backends: backends, virtualAddresses: [], expectedRevision: nil, author: "eva", at: stamp)
+        )
+    }
+
+    private static func registration(weight: Int) -> ClusterCommand {
+        .register(
+            RegistrationChange(
+                key: RegistrationKey(upstream: "app", id: "one"),
+                registration: Registration(
+                    address: SocketAddress("192.0.2.1:80")!, weight: weight, timeToLiveSeconds: 60),
+                at: stamp))
+    }
+
+    @Test func aCommandBeyondItsLimitsChangesNothingAndTheLogContinues() throws {
+        let commands: [ClusterCommand] = [
+            .purgeCache(CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.stamp)),
+            .forgetReports(of: (1...65).map(NodeID.init), at: Self.stamp), Self.registration(weight: 60_000),
+        ]
+        var log = ReplicatedStateMachine()
+        for command in commands {
+            let outcome = try log.apply(command.encoded(), at: position(1)).outcome
+            guard case .refused(.beyondLimit) = outcome else { throw UnreadableEntryError("\(outcome)") }
+        }
+        #expect(log.state == ReplicatedState())
+        #expect(
+            try log.apply(Self.configuration(backends: []).encoded(), at: position(2)).outcome
+                == .configured(Revision(1)))
+    }
+
+    @Test(
+        arguments: [[99, 1, 0], [3, 99], [4, 18, 99], [3, 4], Self.registration(weight: 1).encoded() + [0]] as [[UInt8]]
+    )
+    func aCommandOfANewerVersionIsNeverSkipped(bytes: [UInt8]) {
+        var log = ReplicatedStateMachine()
+        #expect(throws: BinaryDecodingError.self) { try log.apply(bytes, at: position(1)) }
+        #expect(log.index == .zero)
+    }
+
+    @Test func healthAndKeysDoNotWaitForTheDisk() throws {
+        var log = ReplicatedStateMachine()
+        let backend = Self.backends(1)[0]
+        let down = HealthReportChange(
+            node: NodeID(1), changes: [.init(backend, HealthVerdict(.down, reason: "refused"))], at: Self.stamp)
+        let key = KeyChange(key: KeyName("a")!, value: [1], condition: .any, at: Self.stamp)
+        _ = try log.apply(Self.configuration(backends: [backend]).encoded(), at: position(1))
+        let served = log.state.cluster
+        _ = try log.apply(ClusterCommand.reportHealth(down).encoded(), at: position(2))
+        _ = try log.apply(ReplicatedState.Change.key(key).encoded(), at: position(3))
+        #expect(log.index == LogIndex(3) && log.lastDurableChange == LogIndex(1))
+
+        let drain = BackendModeChange(backend: backend, mode: .draining, author: "eva", at: Self.stamp)
+        _ = try log.apply(ClusterCommand.setBackendMode(drain).encoded(), at: position(4))
+        let record = served.backends(withHealthOf: log.state.cluster)[backend]
+        #expect(log.lastDurableChange == LogIndex(4))
+        #expect(record?.mode == .enabled && record?.agreedVerdict.status == .down)
+    }
+
+    @Test func aSnapshotHoldsTheLargestConfigurationAndARegistration() throws {
+        var log = ReplicatedStateMachine()
+        _ = try log.apply(
+            Self.configuration(backends: Self.backends(ClusterCommand.Limit.backends)).encoded(), at: position(1))
+        _ = try log.apply(Self.registration(weight: 1).encoded(), at: position(2))
+        let restored = try ReplicatedStateMachine(snapshot: log.state.encoded(), through: log.index)
+        #expect(log.lastDurableChange == LogIndex(2))
+        #expect(restored.state.cluster.backends.count == ClusterCommand.Limit.backends + 1)
+    }
+
+    @Test func aBackendWithTheLongestDNSNameLeavesItsChangesStorable() throws {
+        let host = Array(repeating: String(repeating: "a", count: 62), count: 4).joined(separator: ".") + ".t"
+        let name = BackendDNSNameKey(upstream: "\(host):65535", name: "\(host):65535")
+        let backend = BackendKey(upstream: "\(host):65535", address: SocketAddress("192.0.2.1:65535")!)
+        let health = HealthReportChange(node: NodeID(1), changes: [.init(backend, .unknown)], at: .now())
+        for command in [ClusterCommand.changeNames(ResolvedBackendsChange([.init(name, [])], at: .now())), .reportHealth(health)] {
+            #expect(try ClusterCommand(decoding: command.encoded()) == command)
+        }
+    }
+
+    @Test func aStateThatCannotBeReadAgainIsNotEncoded() {
+        var state = ReplicatedState()
+        let purge = CachePurgeChange(.tag(String(repeating: "a", count: 257)), author: "eva", at: Self.stamp)
+        _ = state.apply(.cluster(.purgeCache(purge)))
+        #expect(throws: BinaryDecodingError.self) { try state.checkedEncoding() }
+    }
+}

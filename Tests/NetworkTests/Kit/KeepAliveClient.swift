@@ -1,0 +1,45 @@
+import Posix
+
+/// A client that sends numbered requests on demand, on one persistent connection.
+struct KeepAliveClient {
+    enum Outcome {
+        case answered
+        /// The client saw the connection close or reset.
+        case ended
+        case wrong
+        /// Neither a response nor a close arrived before the timeout.
+        case silent
+    }
+
+    private let connection: BlockingConnection
+    private var number: UInt32
+    private var request = NumberedRequest(.small, 0)
+    private(set) var waited = Nanoseconds.zero
+
+    init?(to address: SocketAddress, number: UInt32) {
+        guard let connection = BlockingConnection(to: address) else { return nil }
+        self.connection = connection
+        self.number = number
+    }
+
+    mutating func ask(_ kind: NumberedRequest.Kind) -> Outcome {
+        send(kind)
+        return receive()
+    }
+
+    mutating func send(_ kind: NumberedRequest.Kind) {
+        number += 1_000_000
+        request = NumberedRequest(kind, number)
+        // A failed send shows up in the next call of `receive`.
+        _ = connection.send(request.bytes)
+    }
+
+    mutating func receive() -> Outcome {
+        let began = Instant.now()
+        defer { waited = .now() - began }
+        if let answer = connection.receive() {
+            return NumberedRequest.isSame(answer.body, request.answer) ? .answered : .wrong
+        }
+        return connection.hasTimedOut ? .silent : .ended
+    }
+}

@@ -1,0 +1,120 @@
+import CLinux
+import Glibc
+import Posix
+import Synchronization
+import Testing
+
+/// Sends ARP requests or neighbour solicitations for an address from the client's machine, a few hundred times a
+/// second. Every machine that would accept the client's packets replies. Replies from two machines to the same query
+/// prove that the address had two owners at once, however late the replies arrive.
+final class OwnershipObserver: Sendable {
+    typealias HardwareAddress = NeighbourQuery.HardwareAddress
+
+    struct Violation: Hashable, Sendable {
+        var owners: Set<HardwareAddress>
+    }
+
+    private struct Observations {
+        var violations: [Violation] = []
+        var answers = 0
+        var current: HardwareAddress?
+        var answeredAt: Instant?
+        var longestSilence = Nanoseconds.zero
+    }
+
+    private static let pauseMilliseconds: Int32 = 2
+
+    private let findings: Mutex<Observations>
+    private let isStopping = Atomic(false)
+    private let thread = Mutex<Posix.Thread?>(nil)
+
+    init(interface: String, address: String) throws {
+        findings = Mutex(Observations())
+        let target = try #require(IPAddress(address))
+        let raw = socket(AF_PACKET, Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_NONBLOCK.rawValue), 0)
+        try #require(raw >= 0)
+        let socket = FileDescriptor(owning: raw)
+        var link = sockaddr_ll()
+        link.sll_family = UInt16(AF_PACKET)
+        link.sll_protocol = NeighbourQuery.protocolNumber(target).bigEndian
+        link.sll_ifindex = Int32(if_nametoindex(interface))
+        var length = socklen_t(MemoryLayout<sockaddr_ll>.size)
+        let result = withUnsafeMutablePointer(to: &link) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                bind(raw, $0, length) == 0 ? getsockname(raw, $0, &length) : -1
+            }
+        }
+        try #require(result == 0)
+        let hardware = withUnsafeBytes(of: link.sll_addr) { Array($0.prefix(6)) }
+        let descriptor = socket.take()
+        let bound = link
+        let started = try Posix.Thread(name: "observer") { [self] in
+            watch(FileDescriptor(owning: descriptor), bound, NeighbourQuery(target: target, hardware: hardware))
+        }
+        thread.withLock { $0 = started }
+    }
+
+    /// The MAC address of the machine that replied last.
+    var current: HardwareAddress? { findings.withLock { $0.current } }
+    /// The number of replies received so far.
+    var answers: Int { findings.withLock { $0.answers } }
+    var violations: [Violation] { findings.withLock { $0.violations } }
+
+    /// Returns the longest gap between two replies since the last call.
+    func takeLongestSilence() -> Nanoseconds {
+        findings.withLock { findings in
+            defer { findings.longestSilence = .zero }
+            return findings.longestSilence
+        }
+    }
+
+    func stop() {
+        isStopping.store(true, ordering: .releasing)
+        thread.withLock { $0.take() }?.join()
+    }
+
+    private func watch(_ socket: consuming FileDescriptor, _ link: sockaddr_ll, _ question: NeighbourQuery) {
+        var mark = 0
+        var answered = [Set<HardwareAddress>](repeating: [], count: NeighbourQuery.marks)
+        while !isStopping.load(ordering: .acquiring) {
+            mark = (mark + 1) % NeighbourQuery.marks
+            answered[mark] = []
+            Self.send(question.packet(mark), to: question.destination, socket.raw, link)
+            _ = poll(nil, 0, Self.pauseMilliseconds)
+            while let packet = Self.receive(socket.raw) {
+                if let (owner, mark) = question.answer(packet) { note(owner, &answered[mark]) }
+            }
+        }
+    }
+
+    private func note(_ owner: HardwareAddress, _ answered: inout Set<HardwareAddress>) {
+        answered.insert(owner)
+        let owners = answered
+        findings.withLock { findings in
+            let now = Instant.now()
+            if let last = findings.answeredAt { findings.longestSilence = max(findings.longestSilence, now - last) }
+            findings.answeredAt = now
+            findings.answers += 1
+            findings.current = owner
+            if owners.count > 1 { findings.violations.append(Violation(owners: owners)) }
+        }
+    }
+
+    private static func send(_ packet: [UInt8], to destination: HardwareAddress, _ raw: Int32, _ link: sockaddr_ll) {
+        var address = link
+        address.sll_halen = 6
+        withUnsafeMutableBytes(of: &address.sll_addr) { $0.copyBytes(from: destination) }
+        _ = withUnsafePointer(to: &address) {
+            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+                sendto(raw, packet, packet.count, 0, $0, socklen_t(MemoryLayout<sockaddr_ll>.size))
+            }
+        }
+    }
+
+    /// Returns the next queued packet, or nil if there is none.
+    private static func receive(_ raw: Int32) -> [UInt8]? {
+        var packet = [UInt8](repeating: 0, count: 256)
+        let count = recv(raw, &packet, packet.count, 0)
+        return count < 0 ? nil : Array(packet[..<min(count, packet.count)])
+    }
+}

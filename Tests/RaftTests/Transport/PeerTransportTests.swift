@@ -1,0 +1,277 @@
+import CLinux
+import Glibc
+import Ports
+import Posix
+import Raft
+import TLS
+import Testing
+
+/// Tests transports over loopback. Each has its own poller, and the test drives their turns.
+@Suite(.serialized, .timeLimit(.minutes(20)))
+struct PeerTransportTests {
+    final class TransportNode {
+        let id: NodeID
+        let poller: SharedPoller
+        let transport: PeerTransport
+        let address: SocketAddress
+        var events: [PeerTransport.Event] = []
+
+        init(
+            _ id: UInt64, cluster: String = "test", incarnation: UInt64? = nil, registry: PeerRegistry = PeerRegistry(),
+            certificate: NodeCertificate? = nil, starts: StartHistory = StartHistory(),
+            memory: PeerStartRegistry = PeerStartRegistry(),
+            at address: SocketAddress = freeAddress()
+        ) throws {
+            self.id = NodeID(id)
+            poller = try SharedPoller()
+            let listener = try Socket.listen(on: address)
+            self.address = address
+            transport = try PeerTransport(
+                local: .init(
+                    cluster: QualifiedClusterName(cluster), id: NodeID(id), incarnation: incarnation ?? id, starts: starts),
+                certificate: certificate, listener: listener,
+                registry: registry, memory: memory, poller: poller, firstToken: 1, resolve: { _ in true })
+        }
+
+        func turn() throws {
+            let now = Instant.now()
+            transport.tick(at: now)
+            let arrived = try poller.poll()
+            for event in arrived where transport.order(of: event.token) != .stranger {
+                transport.handle(token: event.token, readiness: event.readiness, at: now)
+            }
+            transport.flush(at: now)
+            transport.receiveStrangers(arrived, at: now)
+            events += transport.takeEvents()
+        }
+
+        func isConnected(to id: UInt64) -> Bool {
+            transport.peers(at: .now()).contains { $0.id == NodeID(id) && $0.isConnected }
+        }
+
+        var messages: [RaftMessage] {
+            events.compactMap { event in
+                if case .message(let message, _) = event { message } else { nil }
+            }
+        }
+
+        var gone: [NodeID] {
+            events.compactMap { event in
+                if case .processGone(let node) = event { node } else { nil }
+            }
+        }
+    }
+
+    /// Runs turns on all peers until `predicate` is true. Returns false if that takes more than five seconds.
+    private func run(_ peers: TransportNode..., until predicate: () -> Bool) throws -> Bool {
+        let deadline = Instant.now() + .seconds(5)
+        while Instant.now() < deadline {
+            for peer in peers { try peer.turn() }
+            if predicate() { return true }
+        }
+        return false
+    }
+
+    private func introduce(_ peers: TransportNode...) {
+        let book = peers.map { PeerAddress(id: $0.id, address: $0.address.description) }
+        for peer in peers { peer.transport.connect(to: book) }
+    }
+
+    private let heartbeat = RaftMessage.heartbeat(Heartbeat(term: Term(1), stamp: .never, commit: LogIndex(1)))
+
+    @Test func messagesArriveOnBothLanesInOrder() throws {
+        let one = try TransportNode(1)
+        let two = try TransportNode(2)
+        introduce(one, two)
+        #expect(try run(one, two) { one.isConnected(to: 2) && two.isConnected(to: 1) })
+        let large = RaftMessage.proposal(
+            ForwardedProposal(
+                id: ProposalID(node: NodeID(1), boot: 1, sequence: 1), command: [UInt8](repeating: 5, count: 3 << 20)))
+        #expect(
+            try run(one, two) {
+                if two.messages.isEmpty { one.transport.send(large, to: NodeID(2)) }
+                return two.messages.contains(large)
+            })
+        two.events = []
+        for commit in 1...100 as ClosedRange<UInt64> {
+            one.transport.send(
+                .heartbeat(Heartbeat(term: Term(1), stamp: .never, commit: LogIndex(commit))), to: NodeID(2))
+        }
+        #expect(try run(one, two) { two.messages.count { $0.lane == .control } == 100 })
+        let commits = two.messages.compactMap { message in
+            if case .heartbeat(let heartbeat) = message { heartbeat.commit.number } else { nil }
+        }
+        #expect(commits == Array(1...100))
+    }
+
+    @Test func aFullQueueDropsAndCounts() throws {
+        let one = try TransportNode(1)
+        let two = try TransportNode(2)
+        introduce(one, two)
+        #expect(try run(one, two) { one.isConnected(to: 2) })
+        for _ in 0..<100_000 { one.transport.send(heartbeat, to: NodeID(2)) }
+        let dropped = one.transport.peers(at: .now())[0].framesDropped
+        #expect(dropped > 0)
+        #expect(try run(one, two) { two.messages.count >= 1000 })
+    }
+
+    @Test func aRefusedRedialIsProofThatTheProcessIsGone() throws {
+        let one = try TransportNode(1)
+        var two: TransportNode? = try TransportNode(2)
+        introduce(one, two!)
+        #expect(try run(one, two!) { one.isConnected(to: 2) })
+        two = nil
+        #expect(try run(one) { one.gone == [NodeID(2)] })
+    }
+
+    @Test func aPeerThatComesBackIsFoundAgain() throws {
+        let one = try TransportNode(1)
+        var two: TransportNode? = try TransportNode(2)
+        let address = two!.address
+        introduce(one, two!)
+        #expect(try run(one, two!) { one.isConnected(to: 2) })
+        two = nil
+        #expect(try run(one) { !one.isConnected(to: 2) })
+        let again = try TransportNode(2, at: address)
+        again.transport.connect(to: [PeerAddress(id: NodeID(1), address: one.address.description)])
+        #expect(try run(one, again) { one.isConnected(to: 2) && again.isConnected(to: 1) })
+    }
+
+    @Test func anotherClusterIsRefused() throws {
+        let one = try TransportNode(1)
+        let two = try TransportNode(2, cluster: "other")
+        introduce(one, two)
+        #expect(try !run(one, two, turns: 50) { one.isConnected(to: 2) || two.isConnected(to: 1) })
+    }
+
+    @Test func aPeerWithALostDiskIsRefused() throws {
+        let one = try TransportNode(1, registry: PeerRegistry([NodeID(2): 77]))
+        let two = try TransportNode(2, incarnation: 78)
+        introduce(one, two)
+        #expect(try !run(one, two, turns: 50) { one.isConnected(to: 2) || two.isConnected(to: 1) })
+    }
+
+    @Test func theFirstMeetingIsToBeRemembered() throws {
+        let one = try TransportNode(1)
+        let two = try TransportNode(2, incarnation: 78)
+        introduce(one, two)
+        #expect(try run(one, two) { one.isConnected(to: 2) })
+        let met = one.events.compactMap { event in
+            if case .met(let registry) = event { registry.incarnations } else { nil }
+        }
+        #expect(met == [[NodeID(2): 78]])
+    }
+
+    @Test(arguments: [
+        [UInt8]("GET / HTTP/1.1\r\nHost: x\r\n\r\n".utf8),
+        [UInt8](repeating: 0xff, count: 100),
+        PeerFrameBody.message(.newerTerm(NewerTermNotice(term: Term(5)))).encoded(),
+        PeerFrameBody.info([1]).encoded(),
+        Array(HostConnectionPreface.bytes(7).dropLast()),
+        PeerFrameBody.hello(HandshakeHello(cluster: "test", from: NodeID(9), to: NodeID(1), incarnation: 1, lane: .control))
+            .encoded(),
+        PeerFrameBody.hello(HandshakeHello(cluster: "test", from: NodeID(2), to: NodeID(3), incarnation: 1, lane: .control))
+            .encoded(),
+    ])
+    func aStrangerIsClosedAndNothingComesOfIt(bytes: [UInt8]) throws {
+        let one = try TransportNode(1)
+        one.transport.connect(to: [PeerAddress(id: NodeID(2), address: "127.0.0.1:1")])
+        let socket = try Socket.startConnecting(to: one.address)
+        #expect(send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
+        var isClosed = false
+        #expect(
+            try run(one) {
+                var buffer = [UInt8](repeating: 0, count: 1024)
+                let count = recv(socket.raw, &buffer, buffer.count, 0)
+                isClosed = count == 0 || (count < 0 && errno == ECONNRESET)
+                return isClosed
+            })
+        #expect(one.messages.isEmpty)
+    }
+
+    /// The host gets all bytes that follow the preface, whether or not the nodes use TLS.
+    @Test(arguments: [false, true])
+    func whoeverIsNotForConsensusIsPassedOn(isSecured: Bool) throws {
+        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
+        let one = try TransportNode(
+            1, certificate: isSecured ? Self.certify(1, by: authority, trusting: authority) : nil)
+        let socket = try Socket.startConnecting(to: one.address)
+        let bytes = HostConnectionPreface.bytes(0x0102_0304_0506_0708) + Array("more".utf8)
+        #expect(send(socket.raw, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count)
+        #expect(try run(one) { !one.events.isEmpty })
+        guard case .visitor(let descriptor, 0x0102_0304_0506_0708) = one.events[0] else {
+            Issue.record("\(one.events)")
+            return
+        }
+        let visitor = FileDescriptor(owning: descriptor)
+        var buffer = [UInt8](repeating: 0, count: 16)
+        #expect(recv(visitor.raw, &buffer, buffer.count, 0) == 4 && buffer.starts(with: "more".utf8))
+    }
+
+    /// Issues a certificate for a node and loads it from files, as a real node does.
+    static func certify(
+        _ id: UInt64, of cluster: String = "test", by authority: CertificateAuthority,
+        trusting other: CertificateAuthority
+    ) throws -> NodeCertificate {
+        let directory = TemporaryDirectory()
+        let name = CertificateNodeName(cluster: cluster, node: id)
+        let files = NodeCertificateFiles(
+            authority: directory.path + "/ca", certificate: directory.path + "/crt", key: directory.path + "/key")
+        let (certificate, key) = try authority.issue(for: name, hosts: [], days: 1)
+        try replaceFile(files.authority, with: other.certificate.text)
+        try replaceFile(files.certificate, with: certificate.text)
+        try replaceFile(files.key, with: key.text)
+        return try withExtendedLifetime(directory) { try NodeCertificate(files, name: name, at: .now()) }
+    }
+
+    @Test func certifiedNodesTalk() throws {
+        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
+        let one = try TransportNode(1, certificate: Self.certify(1, by: authority, trusting: authority))
+        let two = try TransportNode(2, certificate: Self.certify(2, by: authority, trusting: authority))
+        introduce(one, two)
+        #expect(try run(one, two) { one.isConnected(to: 2) && two.isConnected(to: 1) })
+        let large = RaftMessage.proposal(
+            ForwardedProposal(
+                id: ProposalID(node: NodeID(1), boot: 1, sequence: 1), command: [UInt8](repeating: 5, count: 3 << 20)))
+        #expect(
+            try run(one, two) {
+                if two.messages.isEmpty { one.transport.send(large, to: NodeID(2)) }
+                return two.messages.contains(large)
+            })
+    }
+
+    /// The peer presents a certificate from another CA, for another node or for another cluster, or none at all.
+    @Test(arguments: ["authority", "node", "cluster", "none"])
+    func whoeverIsNotCertifiedStaysOut(fault: String) throws {
+        let authority = try CertificateAuthority.make(name: "test", days: 1).authority
+        let rogue = try CertificateAuthority.make(name: "test", days: 1).authority
+        let certificate: NodeCertificate? =
+            switch fault {
+            case "authority": try Self.certify(2, by: rogue, trusting: authority)
+            case "node": try Self.certify(3, by: authority, trusting: authority)
+            case "cluster": try Self.certify(2, of: "other", by: authority, trusting: authority)
+            case _: nil
+            }
+        let one = try TransportNode(1, certificate: Self.certify(1, by: authority, trusting: authority))
+        let two = try TransportNode(2, certificate: certificate)
+        introduce(one, two)
+        var rounds = 0
+        #expect(
+            try !run(one, two, turns: 3000) {
+                two.transport.send(heartbeat, to: NodeID(1))
+                rounds += 1
+                return one.isConnected(to: 2) || two.isConnected(to: 1)
+            })
+        #expect(rounds == 3000)
+        #expect(one.messages.isEmpty && two.messages.isEmpty)
+    }
+
+    /// Runs at most `turns` turns, to check that something does not happen. Returns whether `predicate` became true.
+    private func run(_ peers: TransportNode..., turns: Int, until predicate: () -> Bool) throws -> Bool {
+        for _ in 0..<turns {
+            for peer in peers { try peer.turn() }
+            if predicate() { return true }
+        }
+        return false
+    }
+}

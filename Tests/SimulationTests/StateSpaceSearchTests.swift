@@ -1,0 +1,34 @@
+import Glibc
+import Simulation
+import Testing
+
+@Suite struct StateSpaceSearchTests {
+    /// The maximum number of states to explore, from `GWNODE_STATES`. The default is lower in debug builds.
+    private static var states: Int {
+        getenv("GWNODE_STATES").flatMap { Int(String(cString: $0)) } ?? (_isDebugAssertConfiguration() ? 3000 : 60_000)
+    }
+
+    /// Explores every interleaving of three nodes with one election timeout and one proposal.
+    @Test(.enabled(if: !_isDebugAssertConfiguration(), "some 180,000 states: an optimised build only"))
+    func oneElectionAndOneProposalOfThreeNodesIsSafeInEveryOrder() {
+        var exploration = StateSpaceSearch(nodes: 3, stateLimit: 250_000)
+        let outcome = exploration.run(.init(timeouts: 1, proposals: 1, losses: 0, crashes: 0))
+        #expect(outcome.violation == nil && outcome.isComplete)
+    }
+
+    @Test(arguments: [
+        StateSpaceSearch.Budget(timeouts: 2, proposals: 1, losses: 0, crashes: 1),
+        StateSpaceSearch.Budget(timeouts: 2, proposals: 1, losses: 1, crashes: 0),
+        StateSpaceSearch.Budget(timeouts: 3, proposals: 0, losses: 0, crashes: 1),
+    ])
+    func everyOrderOfEventsIsSafe(budget: StateSpaceSearch.Budget) {
+        for nodes in [2, 3] {
+            var exploration = StateSpaceSearch(nodes: nodes, stateLimit: Self.states)
+            let outcome = exploration.run(budget)
+            #expect(outcome.violation == nil)
+            #expect(outcome.isComplete || outcome.states == Self.states)
+            let extent = outcome.isComplete ? "all" : "complete to depth \(outcome.depth)"
+            print("\(nodes) nodes, \(budget): \(outcome.states) states, \(extent)")
+        }
+    }
+}
